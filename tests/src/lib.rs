@@ -13,4 +13,5 @@ pub mod peons;
 pub mod process;
 pub mod proxy;
 pub mod sim;
+pub mod support;
 pub mod trace;

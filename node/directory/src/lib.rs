@@ -62,7 +62,8 @@ pub use search::root_dse::ServerAttributes;
 pub use search::selection::Selection;
 pub use search::walk::{Walk, WalkedEntry};
 pub use settings::{
-    ACCESS_RULES, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, ReadLevel, Screen, SearchLimits, Settings,
+    ACCESS_RULES, CONFORMANCE_LEVEL, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, ReadLevel, Screen,
+    SearchLimits, Settings,
 };
 pub use state::applied::Applied;
 pub use state::digest::{RecordedDigest, content_digest, entries as entries_in};

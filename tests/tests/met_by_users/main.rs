@@ -8,4 +8,5 @@ mod environment;
 mod first_start;
 mod logins;
 mod stale;
-mod support;
+
+use bindery_tests::support;

@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 /// The feature level from which apply keeps references and a history, and allocates IDs.
 pub(crate) const RELATIONS_LEVEL: u32 = 2;
+/// The feature level from which apply follows slapd more closely. `docs/upgrade.md` lists how.
+pub const CONFORMANCE_LEVEL: u32 = 3;
 /// Secrets that the history leaves out in addition to the password attributes.
 const KEY_ATTRIBUTES: [&str; 4] = ["authPassword", "userPKCS12", "pKCS8PrivateKey", "oathSecret"];
 

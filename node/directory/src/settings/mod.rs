@@ -9,6 +9,7 @@ mod relations;
 mod replicated;
 mod unique;
 
+pub use configuration::CONFORMANCE_LEVEL;
 pub(crate) use configuration::{Configuration, RELATIONS_LEVEL};
 pub use known::{ACCESS_RULES, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, ReadLevel, Screen, SearchLimits};
 pub(crate) use known::{ID_MAGIC, ID_RANGES, REFERENCE_PLACEHOLDER, UNIQUE};

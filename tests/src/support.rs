@@ -1,12 +1,12 @@
-//! Helpers for these regression tests.
+//! Short forms for tests that use only the external interfaces.
 
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use bindery_tests::client::{Client, search};
-use bindery_tests::http;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use crate::client::{Client, search};
+use crate::http;
+use crate::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
 
 /// The hash of "secret".
 pub const HASH: &str = "{SSHA}1G904nLkTkGWjKNnQuB/hpWXC/hzYWx0c2FsdA==";
