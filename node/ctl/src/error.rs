@@ -29,12 +29,16 @@ pub enum CtlError {
     /// The connection or the cluster failed before the outcome was known.
     #[error("{0}")]
     Unknown(String),
+    /// The reader of a stream has left, as `head` does. The command ends without a message.
+    #[error("standard output is closed")]
+    OutputClosed,
 }
 
 impl CtlError {
     /// Returns the exit status for this error.
     pub fn exit_status(&self) -> u8 {
         match self {
+            CtlError::OutputClosed => EXIT_DONE,
             CtlError::Usage(_) => EXIT_USAGE,
             CtlError::Local(_) | CtlError::Refused(_) => EXIT_REFUSED,
             CtlError::Unreachable(_) | CtlError::Unknown(_) => EXIT_UNREACHABLE,
@@ -48,7 +52,10 @@ impl CtlError {
 
     /// Wraps an I/O error on standard output.
     pub fn stdout(error: &std::io::Error) -> CtlError {
-        CtlError::Local(format!("standard output: {error}"))
+        match error.kind() {
+            std::io::ErrorKind::BrokenPipe => CtlError::OutputClosed,
+            _ => CtlError::Local(format!("standard output: {error}")),
+        }
     }
 
     /// Converts the status of a failed read-only call.
@@ -84,7 +91,8 @@ fn closed_without_reply(status: &Status) -> bool {
 fn message(status: &Status) -> String {
     match (status.message(), status.code()) {
         _ if closed_without_reply(status) => {
-            "the connection was closed; if the node uses TLS, pass its CA certificate with --ca".to_owned()
+            "the connection was closed; if the node uses TLS, pass its CA certificate with --ca; also check that this is \
+             its gRPC port (grpc.listen, 17389 by default), not its LDAP or HTTP port".to_owned()
         }
         ("", Code::DeadlineExceeded) => "the request timed out (see --timeout)".to_owned(),
         ("", code) => code.description().to_owned(),

@@ -13,7 +13,7 @@ pub mod index_lines;
 pub mod output;
 pub mod password;
 pub mod resolve;
-mod text_file;
+pub mod text_file;
 pub mod tls;
 
 use clap::Subcommand;
@@ -85,7 +85,10 @@ pub async fn run(command: AdminCommand) -> Result<u8, CtlError> {
 /// Writes the completion script of `command` for `shell` to standard output.
 pub fn completions(shell: clap_complete::Shell, command: &mut clap::Command) {
     let name = command.get_name().to_owned();
-    clap_complete::generate(shell, command, name, &mut std::io::stdout());
+    // The generator panics if a write fails.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, command, name, &mut script);
+    output::say(String::from_utf8_lossy(&script).trim_end());
 }
 
 pub use clap_complete::Shell;

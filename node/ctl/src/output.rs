@@ -1,6 +1,9 @@
 //! Prints results as tables or JSON, and formats numbers.
+//!
+//! Text from clients and files must not control a terminal, so all printing goes through here.
 
-use std::io::Write;
+use std::io::{ErrorKind, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{Args, ValueEnum};
 use comfy_table::{ContentArrangement, Table, presets};
@@ -39,9 +42,61 @@ pub fn print_table(table: &Table) -> Result<(), CtlError> {
     table.lines().try_for_each(|row| line(row.trim_end()))
 }
 
-/// Prints `text` and a newline.
+static READER_HAS_LEFT: AtomicBool = AtomicBool::new(false);
+
+/// Returns whether standard output is a closed pipe, so that an endless command should stop.
+pub(crate) fn reader_has_left() -> bool {
+    READER_HAS_LEFT.load(Ordering::Relaxed)
+}
+
+/// Escapes the characters that could forge a line, control a terminal or reorder text. JSON stays
+/// valid, because the notation is the same.
+pub fn escaped(text: &str) -> String {
+    escaped_except(text, &[])
+}
+
+fn escaped_except(text: &str, kept: &[char]) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for next in text.chars() {
+        let is_control = next.is_control() || matches!(next, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if is_control && !kept.contains(&next) {
+            safe.push_str(&format!("\\u{:04x}", u32::from(next)));
+        } else {
+            safe.push(next);
+        }
+    }
+    safe
+}
+
+/// Prints `text` and a newline. Control characters other than newlines and tabs are [`escaped`].
 pub fn line(text: &str) -> Result<(), CtlError> {
-    writeln!(std::io::stdout(), "{text}").map_err(|error| CtlError::stdout(&error))
+    write_line(&escaped_except(text, &['\n', '\t']))
+}
+
+/// Prints a line that another command reads back, and that is therefore escaped only on terminals.
+pub(crate) fn exact_line(text: &str) -> Result<(), CtlError> {
+    if std::io::stdout().is_terminal() { line(text) } else { write_line(text) }
+}
+
+fn write_line(text: &str) -> Result<(), CtlError> {
+    match writeln!(std::io::stdout(), "{text}") {
+        // After `| head`, the command still completes its work and exits with its own verdict.
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+            READER_HAS_LEFT.store(true, Ordering::Relaxed);
+            Ok(())
+        }
+        written => written.map_err(|error| CtlError::stdout(&error)),
+    }
+}
+
+/// Prints a [`line()`] for a command whose work must continue even if its output fails.
+pub fn say(text: &str) {
+    line(text).unwrap_or_else(|error| note(&error.to_string()));
+}
+
+/// Prints a [`line()`] to standard error. There is no place to report a failure.
+pub fn note(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{}", escaped_except(text, &['\n', '\t']));
 }
 
 /// Pretty-prints a value as JSON.

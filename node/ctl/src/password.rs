@@ -6,6 +6,7 @@ use std::path::Path;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::error::CtlError;
+use crate::text_file;
 
 /// Longer than any real password.
 const MAX_BYTES: u64 = 4096;
@@ -15,17 +16,10 @@ const MAX_BYTES: u64 = 4096;
 /// Editors and PowerShell may add a byte order mark or blank lines, or save the file as UTF-16.
 /// Spaces are part of the password.
 pub fn decode(content: &[u8]) -> Vec<u8> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-        String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<u16>>()).ok()
-    };
-    let converted = match content {
-        [0xff, 0xfe, rest @ ..] | rest @ [1..=0xff, 0, ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] | rest @ [0, 1..=0xff, ..] => utf16(rest, u16::from_be_bytes),
-        _ => None,
-    };
+    let converted = text_file::from_utf16(content);
     let text = converted.as_ref().map_or(content, String::as_bytes);
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let text = text.strip_suffix(b"\n\x1a").unwrap_or(text);
     let is_line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
     let (first, last) = (text.len() - text.trim_ascii_start().len(), text.trim_ascii_end().len());
     let start = text[..first].iter().rposition(is_line_end).map_or(0, |at| at + 1);
@@ -49,6 +43,7 @@ fn read_bounded(input: impl Read, what: &str) -> Result<Vec<u8>, CtlError> {
     if content.len() as u64 > MAX_BYTES {
         return Err(CtlError::Local(format!("{what}: the password is longer than {MAX_BYTES} bytes")));
     }
+    text_file::refuse_other_formats(&content).map_err(|error| CtlError::Local(format!("{what}: {error}")))?;
     let password = decode(&content);
     if password.is_empty() {
         return Err(CtlError::Local(format!("{what}: the password is empty")));

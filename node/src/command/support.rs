@@ -2,12 +2,12 @@
 
 use std::io::IsTerminal;
 
-use bindery_ctl::{CtlError, EXIT_REFUSED};
+use bindery_ctl::{CtlError, EXIT_DONE, EXIT_REFUSED, output};
 
 /// Prints an error to stderr. The first line starts with the program name to make it stand out.
 pub fn print_error(text: &str) {
     use std::io::Write;
-    let mut lines = text.lines();
+    let mut lines = text.lines().map(output::escaped);
     let first = lines.next().unwrap_or_default();
     let mut stderr = std::io::stderr().lock();
     let name = if stderr.is_terminal() { "\x1b[1;31mbindery:\x1b[0m" } else { "bindery:" };
@@ -28,6 +28,7 @@ pub fn run_client(work: impl Future<Output = Result<u8, CtlError>>) -> u8 {
     };
     let status = match runtime.block_on(work) {
         Ok(status) => status,
+        Err(CtlError::OutputClosed) => EXIT_DONE,
         Err(error) => {
             print_error(&error.to_string());
             error.exit_status()

@@ -85,7 +85,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
-    ("node/ctl", &["error index_lines resolve", "config_lines output password text_file tls", "connect", "cmd"]),
+    ("node/ctl", &["error index_lines resolve", "text_file", "config_lines output password tls", "connect", "cmd"]),
     (
         "raft",
         &[

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use time::{Duration, OffsetDateTime};
 
 use crate::error::CtlError;
-use crate::output::{self, Format};
+use crate::output::{self, Format, escaped};
 
 /// Prints a reply. Breaks if the reader of the output has left, as `head` does.
 pub fn reply(reply: &HistoryReply, format: Format) -> Result<ControlFlow<()>, CtlError> {
@@ -43,20 +43,6 @@ fn write(reply: &HistoryReply, format: Format) -> io::Result<()> {
         }
     }
     out.flush()
-}
-
-/// Escapes the characters that could forge a line, control a terminal or reorder text. JSON stays
-/// valid, because the notation is the same.
-fn escaped(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for character in text.chars() {
-        if character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
-            safe.push_str(&format!("\\u{:04x}", u32::from(character)));
-        } else {
-            safe.push(character);
-        }
-    }
-    safe
 }
 
 /// Formats a time exactly, so that it can be passed to `--since` and `--until`.
