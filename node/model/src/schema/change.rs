@@ -100,7 +100,7 @@ impl Schema {
             });
             one.number = number;
             replaced.extend(number.map(|number| (kind, number)));
-            list.push(primary_name(&one.def));
+            list.push(one.def.name().to_owned());
         }
         named.attribute_types.sort_unstable();
         named.object_classes.sort_unstable();
@@ -120,12 +120,4 @@ impl Schema {
         *self = schema;
         Ok(named)
     }
-}
-
-fn primary_name(def: &Def) -> String {
-    let (names, oid) = match def {
-        Def::Attribute(def) => (&def.names, &def.oid),
-        Def::Class(def) => (&def.names, &def.oid),
-    };
-    names.first().unwrap_or(oid).clone()
 }

@@ -13,7 +13,7 @@ const MAX_DEPTH: usize = 32;
 
 /// The extension that lets an auxiliary class act as structural in an entry that has no such
 /// class.
-const WHEN_ALONE: &str = "X-STRUCTURAL-WHEN-ALONE";
+pub(super) const WHEN_ALONE: &str = "X-STRUCTURAL-WHEN-ALONE";
 
 /// Published variants of the shipped definitions that differ harmlessly. Adding one is a no-op.
 static ACCEPTED: LazyLock<Vec<Pending>> = LazyLock::new(|| {
@@ -58,7 +58,7 @@ impl Schema {
         }
     }
 
-    fn resolve_attribute(&self, def: &AttributeDef, id: AttrId) -> Result<Outcome<AttributeType>, String> {
+    pub(super) fn resolve_attribute(&self, def: &AttributeDef, id: AttrId) -> Result<Outcome<AttributeType>, String> {
         let shown = def.names.first().unwrap_or(&def.oid);
         let superior = match &def.superior {
             None => None,
@@ -176,7 +176,7 @@ impl Schema {
         if same { Ok(Outcome::Same) } else { Err(conflict("object class", class.name(), &existing.text, &class.text)) }
     }
 
-    fn resolve_class(&self, def: &ClassDef, id: ObjectClassId) -> Result<Outcome<ObjectClass>, String> {
+    pub(super) fn resolve_class(&self, def: &ClassDef, id: ObjectClassId) -> Result<Outcome<ObjectClass>, String> {
         let shown = def.names.first().unwrap_or(&def.oid);
         let mut superiors = Vec::with_capacity(def.superiors.len());
         let mut ancestors = Vec::new();

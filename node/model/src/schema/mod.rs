@@ -6,12 +6,14 @@
 //! 2. `pending` expands OID macros.
 //! 3. `registry` assigns IDs and adds the definitions, using `compile` to resolve references.
 //!
+//! `merge` reconciles users' files with the existing definitions before they go into the log.
 //! `change` removes and replaces definitions, `shipped` loads the built-in ones, and `subschema`
 //! publishes them. [`crate::conformance`] checks entries against a schema.
 
 mod change;
 mod compile;
 mod lookup;
+mod merge;
 mod parse;
 mod pending;
 mod registry;
@@ -23,6 +25,7 @@ mod text;
 
 use std::sync::Arc;
 
+pub use merge::{Merge, MergeMode, Merged, Verdict};
 pub use registry::Added;
 
 use crate::matching_rule::MatchingRule;

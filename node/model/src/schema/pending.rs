@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use super::DefinitionKind;
 use super::parse::{self, AttributeDef, ClassDef};
 use super::text::{Piece, PieceKind, split};
 use crate::error::SchemaError;
@@ -25,12 +26,52 @@ pub(super) enum Def {
     Class(ClassDef),
 }
 
+impl Def {
+    pub fn kind(&self) -> DefinitionKind {
+        match self {
+            Def::Attribute(_) => DefinitionKind::AttributeType,
+            Def::Class(_) => DefinitionKind::ObjectClass,
+        }
+    }
+
+    pub fn oid(&self) -> &str {
+        match self {
+            Def::Attribute(def) => &def.oid,
+            Def::Class(def) => &def.oid,
+        }
+    }
+
+    pub fn names(&self) -> &[String] {
+        match self {
+            Def::Attribute(def) => &def.names,
+            Def::Class(def) => &def.names,
+        }
+    }
+
+    /// Returns the OID and the names.
+    pub fn identity_mut(&mut self) -> (&mut String, &mut Vec<String>) {
+        match self {
+            Def::Attribute(def) => (&mut def.oid, &mut def.names),
+            Def::Class(def) => (&mut def.oid, &mut def.names),
+        }
+    }
+
+    /// Returns the primary name, or the OID if there is no name.
+    pub fn name(&self) -> &str {
+        self.names().first().map_or(self.oid(), String::as_str)
+    }
+}
+
 /// Parses all definitions in a text, expanding macros and syntax substitutions.
 pub(super) fn read(text: &str, skipped: &mut Vec<String>) -> Result<Vec<Pending>, SchemaError> {
-    let pieces = split(text)?;
-    let names = Macros::collect(&pieces)?;
+    parse_pieces(&split(text)?, skipped)
+}
+
+/// Like [`read`], for a text that is already split.
+pub(super) fn parse_pieces(pieces: &[Piece], skipped: &mut Vec<String>) -> Result<Vec<Pending>, SchemaError> {
+    let names = Macros::collect(pieces)?;
     let mut pending = Vec::with_capacity(pieces.len());
-    for piece in &pieces {
+    for piece in pieces {
         let fail = |problem| SchemaError { line: piece.line, problem };
         let def = match piece.kind {
             PieceKind::AttributeType => {
