@@ -12,7 +12,7 @@ pub struct Machines {
     addresses: Vec<IpAddr>,
 }
 
-/// Runs `ip` or `iptables`. The error contains the program's standard error.
+/// Runs `ip` or `tc`. The error contains the program's standard error.
 fn run(program: &str, arguments: &str) -> Result<(), String> {
     let output = Command::new(program).args(arguments.split(' ')).output().map_err(|e| format!("{program}: {e}"))?;
     if output.status.success() {
@@ -82,6 +82,15 @@ impl Machines {
                 self.cut_one_way(there, *here);
             }
         }
+    }
+
+    /// Limits the rate at which a machine receives, or removes that limit.
+    pub fn throttle(&self, machine: usize, kbit_per_second: Option<u32>) {
+        let change = match kbit_per_second {
+            Some(rate) => format!("add dev port{machine} root tbf rate {rate}kbit burst 16k latency 300ms"),
+            None => format!("delete dev port{machine} root"),
+        };
+        run("tc", &format!("-n {}-s qdisc {change}", self.tag)).expect("the kernel can shape traffic");
     }
 
     /// Heals all partitions.
