@@ -40,10 +40,14 @@ pub struct BackupArgs {
     /// Number of backups to keep with --every
     #[arg(long, value_name = "N", default_value_t = 7, requires = "every", value_parser = clap::value_parser!(u16).range(1..))]
     keep: u16,
+    /// List the backups that --every has written to the folder FILE, oldest first
+    #[arg(long, conflicts_with_all = ["every", "local"])]
+    list: bool,
 }
 
 pub(crate) async fn run(args: BackupArgs) -> Result<(), CtlError> {
     match args.every {
+        None if args.list => schedule::list(&args.file),
         None => single::write(&args.connect, &args.file, args.local).await,
         Some(hours) => {
             let every = Duration::from_secs(hours * 3600);

@@ -8,6 +8,7 @@ use time::OffsetDateTime;
 use super::single;
 use crate::connect::ConnectArgs;
 use crate::error::CtlError;
+use crate::output;
 
 /// File names consist of this prefix, a timestamp and [`SUFFIX`], so they sort by age.
 const PREFIX: &str = "directory-";
@@ -36,6 +37,15 @@ pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep
             std::fs::remove_file(old).map_err(|error| CtlError::file(old, &error))?;
         }
     }
+}
+
+/// Prints the paths of the backups. The image has no shell that could list them.
+pub(super) fn list(dir: &Path) -> Result<(), CtlError> {
+    let present = backups(dir).map_err(|error| CtlError::file(dir, &error))?;
+    if present.is_empty() {
+        eprintln!("{} has no files named {PREFIX}*{SUFFIX}", dir.display());
+    }
+    present.iter().try_for_each(|path| output::line(&path.display().to_string()))
 }
 
 /// Returns the age of a file, or zero if it is dated in the future because the clock was set back.
