@@ -12,7 +12,7 @@ pub mod tls;
 mod types;
 
 pub use error::ConfigError;
-pub use types::{Config, Log, LogFormat};
+pub use types::{Config, Log, LogFormat, PasswordSource};
 
 use std::path::Path;
 

@@ -17,18 +17,21 @@ pub enum Role {
     Node,
     /// May run every command.
     Admin,
+    /// May read everything and take backups, but change nothing.
+    Reader,
     /// May only view the state of the cluster.
     Viewer,
 }
 
 impl Role {
-    const ALL: [Role; 3] = [Role::Node, Role::Admin, Role::Viewer];
+    const ALL: [Role; 4] = [Role::Node, Role::Admin, Role::Reader, Role::Viewer];
 
     /// Returns the role as it appears in the URI.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Node => "node",
             Role::Admin => "admin",
+            Role::Reader => "reader",
             Role::Viewer => "viewer",
         }
     }

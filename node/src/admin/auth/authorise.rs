@@ -60,6 +60,8 @@ impl Logins {
 pub enum Permission {
     /// Reading the state of the cluster, which reveals nothing about entries except counts.
     View,
+    /// Reading entries and settings, including password hashes, and taking backups.
+    Read,
     /// Everything else.
     Administer,
 }
@@ -69,6 +71,11 @@ impl Permission {
     pub fn of(path: &str) -> Permission {
         match path.rsplit('/').next() {
             Some("GetStatus" | "ListIndexes" | "CheckHealth") => Permission::View,
+            // `ConfirmBackup` records only the time of the last backup.
+            Some(
+                "Backup" | "ConfirmBackup" | "Dump" | "History" | "Watch" | "GetConfig" | "GetSchema" | "GetAccount"
+                | "Explain" | "CheckAccess",
+            ) => Permission::Read,
             _ => Permission::Administer,
         }
     }
@@ -102,7 +109,9 @@ fn offer(
         Listener::Tcp { .. } => {}
     }
     match (role, permission) {
-        (Some(Role::Admin), _) | (Some(Role::Viewer), Permission::View) => return Ok(Offer::Trusted),
+        (Some(Role::Admin), _)
+        | (Some(Role::Reader), Permission::View | Permission::Read)
+        | (Some(Role::Viewer), Permission::View) => return Ok(Offer::Trusted),
         _ => {}
     }
     let value = |name| metadata.get_bin(name).map(|value| value.to_bytes()).transpose();
@@ -111,6 +120,9 @@ fn offer(
         (Some(user), Some(password)) => {
             let user = String::from_utf8(user.to_vec()).map_err(|_| Status::invalid_argument("the DN is not UTF-8"))?;
             Ok(Offer::Credentials { user, password: password.to_vec() })
+        }
+        _ if role == Some(Role::Reader) => {
+            Err(Status::permission_denied("a reader's certificate allows only reading and backups"))
         }
         _ => Ok(Offer::Nothing),
     }
@@ -227,6 +239,7 @@ mod tests {
             (closed, Permission::View, Some(&viewer), &none, Offer::Trusted),
             (closed, Permission::Administer, Some(&viewer), &none, Offer::Nothing),
             (closed, Permission::Administer, Some(&viewer), &both, credentials()),
+            (closed, Permission::Read, Some(&viewer), &none, Offer::Nothing),
             (closed, Permission::View, Some(&node), &none, Offer::Nothing),
         ];
         for (row, (listener, permission, caller, metadata, expected)) in table.into_iter().enumerate() {

@@ -64,7 +64,7 @@ impl Service<http::Request<Body>> for Gate {
             }
             // Status calls are not audited. Monitoring makes them every few seconds, and they
             // reveal no entries.
-            let mut record = (permission == Permission::Administer).then(|| record(&mut head, user));
+            let mut record = (permission != Permission::View).then(|| record(&mut head, user));
             let response = admin.call(http::Request::from_parts(head, body)).await?;
             if let Some(record) = &mut record {
                 record.outcome = Status::from_header_map(response.headers()).map_or(Code::Ok, |status| status.code());

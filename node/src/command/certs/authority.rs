@@ -5,10 +5,12 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use bindery_ctl::tls::{Authorities, Identity, Role, TlsError};
+use bindery_raft::{Randomness, SystemRandomness};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType, SignatureAlgorithm,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType, SerialNumber, SignatureAlgorithm,
 };
+use x509_parser::pem::parse_x509_pem;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::owner::Owner;
@@ -26,6 +28,10 @@ const AUTHORITY_RENEW_BELOW_DAYS: i64 = 730;
 const KEY_ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 /// Certificates are backdated by this much to allow for clock skew.
 const CLOCK_SKEW: Duration = Duration::from_secs(3600);
+/// RFC 5280 4.1.2.2 allows 20 bytes, including the sign.
+const SERIAL_BYTES: usize = 16;
+const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+const PEM_END: &str = "-----END CERTIFICATE-----";
 
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
@@ -86,6 +92,13 @@ impl Names {
         }
     }
 
+    /// Returns the hosts of an existing certificate that are not among these names.
+    pub fn lacks(&self, present: &Present) -> Vec<String> {
+        let dns = present.dns.iter().filter(|name| !self.dns.contains(name)).cloned();
+        let addresses = present.addresses.iter().filter(|address| !self.addresses.contains(address));
+        dns.chain(addresses.map(ToString::to_string)).collect()
+    }
+
     /// Returns the names of an existing certificate.
     pub fn of(present: &Present) -> Result<Names, String> {
         let identity = present.identity.clone()?;
@@ -102,12 +115,29 @@ fn common_name(cluster: &str) -> String {
     format!("Bindery authority of {cluster}")
 }
 
+/// Returns the certificates in a PEM text, each from its first marker to its last.
+fn pem_blocks(text: &str) -> impl Iterator<Item = &str> {
+    text.split_inclusive(PEM_END).filter_map(|part| part.get(part.find(PEM_BEGIN)?..))
+}
+
+/// Returns the public key of a PEM certificate, and the time when it expires.
+fn key_and_expiry(block: &str) -> Option<(Vec<u8>, i64)> {
+    let (_, pem) = parse_x509_pem(block.as_bytes()).ok()?;
+    let parsed = pem.parse_x509().ok()?;
+    Some((parsed.public_key().raw.to_vec(), parsed.validity().not_after.timestamp()))
+}
+
 /// Creates a self-signed CA certificate for `cluster`, in PEM format.
 fn ca_certificate(cluster: &str, key: &KeyPair, days: u32) -> Result<String, rcgen::Error> {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationName, cluster);
     params.distinguished_name.push(DnType::CommonName, common_name(cluster));
+    // rcgen derives the default from the key, which a renewal keeps. Clients refuse two different
+    // certificates with the same issuer and serial number.
+    let mut serial = [0; SERIAL_BYTES];
+    SystemRandomness.fill(&mut serial);
+    params.serial_number = Some(SerialNumber::from_slice(&serial));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let (from, until) = starting_now(days);
@@ -188,19 +218,31 @@ impl Authority {
         Authority::new(&path, key)
     }
 
+    /// Returns the new content for a file that holds an earlier certificate of this CA. Other
+    /// CAs in the file stay.
+    pub fn updated_copy(&self, path: &Path) -> Option<String> {
+        let text = std::fs::read_to_string(path).ok()?;
+        let current = pem_blocks(&self.pem).next()?;
+        let (key, expiry) = key_and_expiry(current)?;
+        let is_earlier = |block: &&str| key_and_expiry(block).is_some_and(|found| found.0 == key && found.1 < expiry);
+        let earlier = pem_blocks(&text).find(is_earlier)?;
+        Some(text.replace(earlier, current))
+    }
+
     /// Returns whether the certificate verifies against this CA.
     pub fn has_signed(&self, present: &Present) -> bool {
         self.authorities.check(std::slice::from_ref(&present.der), false).is_ok()
     }
 
-    /// Returns whether `dir` holds a certificate from this CA that covers `names` and is not due
-    /// for renewal.
+    /// Returns whether `dir` holds a certificate from this CA for exactly `names` that is not
+    /// due for renewal.
     pub fn has_valid_certificate(&self, dir: &Path, names: &Names) -> bool {
         let Ok(present) = show::read(&dir.join("tls.crt")) else { return false };
         dir.join("tls.key").is_file()
             && present.identity.as_ref() == Ok(&names.identity)
             && names.dns.iter().all(|name| present.dns.contains(name))
             && names.addresses.iter().all(|address| present.addresses.contains(address))
+            && names.lacks(&present).is_empty()
             && present.days_left() >= RENEW_BELOW_DAYS
             && self.has_signed(&present)
     }

@@ -1,8 +1,10 @@
 //! `bindery certs` manages a private CA and the certificates of nodes and administrators.
 //!
 //! `authority` issues certificates, `owner` writes the files, and `show` reads them.
+//! `first_password` gives the nodes the administrator's initial password.
 
 mod authority;
+mod first_password;
 mod owner;
 mod show;
 
@@ -13,6 +15,7 @@ use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use clap::{Args, Subcommand};
 
 use super::support::{print_error, run_client};
+use crate::tls::revocation::serial_of;
 use authority::{Authority, Names, RENEW_BELOW_DAYS};
 use owner::Owner;
 
@@ -44,7 +47,7 @@ enum CertsCommand {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  bindery certs init ./certs node1 node2 node3\n  \
     bindery certs init ./certs node4=ldap4.example.com,192.0.2.4    (names that LDAP clients connect to)\n  \
-    bindery certs init ./certs node1 --admin alice --viewer grafana")]
+    bindery certs init ./certs node1 --admin alice --viewer grafana --reader backup")]
 struct InitArgs {
     /// Output directory
     #[arg(value_name = "DIR")]
@@ -52,9 +55,18 @@ struct InitArgs {
     /// Node names; after "=", other host names and addresses that LDAP clients connect to
     #[arg(value_name = "NODE[=HOST,...]", required = true)]
     nodes: Vec<String>,
+    /// Remove the hosts that are not listed; a node without a list keeps its hosts
+    #[arg(long)]
+    replace_hosts: bool,
     /// Administrators, who may run any command
     #[arg(long, value_name = "NAME", default_value = "admin")]
     admin: Vec<String>,
+    /// Create no administrator's certificate
+    #[arg(long, conflicts_with = "admin")]
+    no_admin: bool,
+    /// People or programs that may read everything and take backups, but change nothing
+    #[arg(long, value_name = "NAME")]
+    reader: Vec<String>,
     /// People or programs that may only view the cluster's state
     #[arg(long, value_name = "NAME")]
     viewer: Vec<String>,
@@ -66,8 +78,8 @@ struct InitArgs {
     /// Also write the CA certificate to this file, for LDAP clients
     #[arg(long, value_name = "FILE")]
     ca_copy: Option<PathBuf>,
-    /// Copy the initial administrator password from FILE to admin-password in each node's
-    /// directory; generates a random one if FILE does not exist
+    /// Write a hash of the initial administrator password in FILE to admin-password in each
+    /// node's directory; generates a random one if FILE does not exist
     #[arg(long, value_name = "FILE")]
     admin_password: Option<PathBuf>,
 }
@@ -133,14 +145,17 @@ fn init(args: &InitArgs) -> Result<(), String> {
         let (name, hosts) = node.split_once('=').unwrap_or((node, ""));
         wanted.push((name, Role::Node, hosts));
     }
-    wanted.extend(args.admin.iter().map(|name| (name.as_str(), Role::Admin, "")));
+    if !args.no_admin {
+        wanted.extend(args.admin.iter().map(|name| (name.as_str(), Role::Admin, "")));
+    }
+    wanted.extend(args.reader.iter().map(|name| (name.as_str(), Role::Reader, "")));
     wanted.extend(args.viewer.iter().map(|name| (name.as_str(), Role::Viewer, "")));
     for (at, (name, ..)) in wanted.iter().enumerate() {
         if !valid_name(name) {
             return Err(format!("{name:?} is not a valid name; letters, digits, \"-\", \"_\" and \".\" are allowed"));
         }
         if wanted[..at].iter().any(|(other, ..)| other == name) {
-            return Err(format!("{name:?} is given twice; nodes, administrators and viewers need distinct names"));
+            return Err(format!("{name:?} is given twice; nodes, people and programs need distinct names"));
         }
     }
     if let Some(cluster) = args.cluster.as_ref().filter(|name| !valid_name(name)) {
@@ -151,51 +166,73 @@ fn init(args: &InitArgs) -> Result<(), String> {
     let authority = Authority::open_or_create(authority_dir, args.cluster.as_deref())?;
     for (name, role, hosts) in wanted {
         let identity = Identity { cluster: authority.cluster.clone(), role, name: name.to_owned() };
-        let mut names = Names::new(identity, hosts)?;
-        let dir = args.dir.join(name);
-        if let Ok(present) = show::read(&dir.join("tls.crt")) {
-            names.keep(&present);
-        }
-        if authority.has_valid_certificate(&dir, &names) {
-            println!("{}: kept", dir.display());
-        } else {
-            authority.issue(&dir, &names, args.signing.days, &owner)?;
-            println!("{}: new certificate for {} days", dir.display(), args.signing.days);
-        }
+        provide(args, &authority, &owner, identity, hosts)?;
     }
+    spread_authority(&authority, &args.dir, &owner)?;
     let copy = |path: &Path| owner.write(path, authority.pem.as_bytes(), false);
     if *authority_dir != args.dir {
         copy(&args.dir.join("ca.crt"))?;
     }
     args.ca_copy.as_deref().map(copy).transpose()?;
     if let Some(file) = &args.admin_password {
-        let dirs = || args.nodes.iter().map(|node| args.dir.join(node.split('=').next().unwrap_or_default()));
-        let given = dirs().find_map(|dir| std::fs::read(dir.join("admin-password")).ok());
-        let password = first_password(file, given)?;
-        for dir in dirs() {
-            owner.write_in(&dir, "admin-password", &password, true)?;
-        }
+        let dirs = args.nodes.iter().map(|node| args.dir.join(node.split('=').next().unwrap_or_default()));
+        first_password::distribute(file, &dirs.collect::<Vec<_>>(), &owner)?;
     }
     Ok(())
 }
 
-/// Reads the initial administrator password from `file`, generating it if the file is missing.
-///
-/// If the file is missing but the nodes were already `given` a password, returns that one. The
-/// operator has moved the file away, and a new password would never take effect.
-fn first_password(file: &Path, given: Option<Vec<u8>>) -> Result<Vec<u8>, String> {
-    match (std::fs::read(file), given) {
-        (Ok(password), _) => Ok(password),
-        (Err(error), Some(given)) if error.kind() == std::io::ErrorKind::NotFound => Ok(given),
-        (Err(error), None) if error.kind() == std::io::ErrorKind::NotFound => {
-            // Omit the trailing newline, because "ldapsearch -y" uses the whole file.
-            let password = crate::password::generate(&bindery_raft::SystemRandomness);
-            Owner::new(None).write(file, password.as_bytes(), true)?;
-            println!("{}: generated the initial administrator password", file.display());
-            Ok(password.into_bytes())
+/// Issues a certificate for `identity`, unless it has a suitable one.
+fn provide(
+    args: &InitArgs,
+    authority: &Authority,
+    owner: &Owner,
+    identity: Identity,
+    hosts: &str,
+) -> Result<(), String> {
+    let dir = args.dir.join(&identity.name);
+    let mut names = Names::new(identity.clone(), hosts)?;
+    let present = show::read(&dir.join("tls.crt")).ok();
+    if let Some(present) = &present {
+        let (has_list, unlisted) = (!hosts.trim().is_empty(), names.lacks(present).join(", "));
+        if has_list && !unlisted.is_empty() {
+            match args.replace_hosts {
+                true => println!("{}: removing {unlisted}", dir.display()),
+                false => {
+                    println!("{}: still valid for {unlisted}; --replace-hosts removes unlisted hosts", dir.display())
+                }
+            }
         }
-        (Err(error), _) => Err(format!("{}: {error}", file.display())),
+        if !(has_list && args.replace_hosts) {
+            names.keep(present);
+        }
     }
+    if authority.has_valid_certificate(&dir, &names) {
+        println!("{}: kept", dir.display());
+        return Ok(());
+    }
+    authority.issue(&dir, &names, args.signing.days, owner)?;
+    println!("{}: new certificate for {} days", dir.display(), args.signing.days);
+    if let Some(present) = &present
+        && let Ok(former) = &present.identity
+        && former.role != identity.role
+        && let Some(serial) = serial_of(&present.der)
+    {
+        println!("{}: copies of {former} stay valid; run \"bindery certs revoke --serial {serial}\"", dir.display());
+    }
+    Ok(())
+}
+
+/// Updates the copies of the CA certificate in `top` and in its certificates' directories. Every
+/// run does this, so it also completes a renewal that was interrupted.
+fn spread_authority(authority: &Authority, top: &Path, owner: &Owner) -> Result<(), String> {
+    for dir in show::directories(top)?.iter().map(PathBuf::as_path).chain([top]) {
+        let path = dir.join("ca.crt");
+        if let Some(updated) = authority.updated_copy(&path) {
+            owner.write(&path, updated.as_bytes(), false)?;
+            println!("{}: updated to the renewed CA certificate", path.display());
+        }
+    }
+    Ok(())
 }
 
 fn renew(args: &RenewArgs) -> Result<(), String> {
@@ -218,5 +255,5 @@ fn renew(args: &RenewArgs) -> Result<(), String> {
             println!("{}: kept, good for {} days", dir.display(), present.days_left());
         }
     }
-    Ok(())
+    spread_authority(&authority, &args.dir, &owner)
 }

@@ -93,7 +93,7 @@ fn print_certificate(path: &Path) -> Result<(), String> {
     let who = present
         .identity
         .as_ref()
-        .map_or_else(|_| "not a node, administrator or viewer".to_owned(), Identity::to_string);
+        .map_or_else(|_| "not a node, administrator, reader or viewer".to_owned(), Identity::to_string);
     let end = match present.days_left() {
         left if left < 0 => "EXPIRED".to_owned(),
         left => format!("good for {left} days"),
