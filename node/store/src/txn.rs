@@ -8,6 +8,7 @@ use crate::btree::relocate::{Misplaced, Search};
 use crate::btree::{digest, insert, remove, search, value};
 use crate::error::StoreError;
 use crate::layout::{MAX_LABEL_BYTES, MAX_TREES, MAX_VALUE_BYTES, PagePtr, check_key};
+use crate::loan::Loan;
 use crate::page::node::ValueKind;
 use crate::shared::Shared;
 use crate::version::{TreeDigest, TreeId, TreeRoot, Version};
@@ -60,6 +61,11 @@ impl WriteTxn {
     /// Returns an unpositioned cursor over a tree.
     pub fn cursor(&self, tree: TreeId) -> Cursor<'_> {
         Cursor::new(self.pages.cache(), self.root(tree))
+    }
+
+    /// Works like [`View::lend`].
+    pub fn lend(&self, bytes: usize) -> Option<Loan> {
+        Loan::take(self.pages.shared(), bytes)
     }
 
     /// Returns the trees that have records.

@@ -6,6 +6,7 @@ use crate::btree::cursor::Cursor;
 use crate::btree::search;
 use crate::error::StoreError;
 use crate::layout::check_key;
+use crate::loan::Loan;
 use crate::shared::Shared;
 use crate::version::{TreeDigest, TreeId, Version};
 
@@ -49,6 +50,12 @@ impl View {
     /// Returns an unpositioned cursor. A tree that does not exist appears empty.
     pub fn cursor(&self, tree: TreeId) -> Cursor<'_> {
         Cursor::new(&self.shared.cache, self.version.root(tree.0))
+    }
+
+    /// Shrinks the cache by `bytes`, or by as much as it can spare. This may write dirty pages.
+    /// Returns `None` for an amount that is too small to matter.
+    pub fn lend(&self, bytes: usize) -> Option<Loan> {
+        Loan::take(&self.shared, bytes)
     }
 
     /// Returns the trees of this version in ascending order.

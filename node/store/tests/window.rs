@@ -172,3 +172,25 @@ fn an_arena_holds_as_many_pages_as_it_has_frames() {
         assert_eq!(store.stats().cache.page_ins, before, "{allocator:?}: {:?}", store.stats().cache);
     }
 }
+
+#[test]
+fn a_loan_shrinks_a_dirty_cache_and_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = StoreOptions { arena_bytes: ARENA, ..StoreOptions::default() };
+    let store = Store::open(Arc::new(OsFiles), &dir.path().join("store"), options).unwrap();
+    let value = |i: u64| vec![i as u8; if i.is_multiple_of(10_000) { 1_000_000 } else { 500 }];
+    let fill = |keys: std::ops::Range<u64>| {
+        let mut txn = store.begin();
+        keys.for_each(|i| txn.put(TreeId(1), &i.to_be_bytes(), &value(i)).unwrap());
+        txn.commit(b"").unwrap();
+    };
+    fill(0..40_000);
+    assert!(store.view().lend(1 << 20).is_none());
+    let loans = [store.view().lend(6 << 20), store.view().lend(ARENA)];
+    assert_eq!(store.stats().cache.taken * 4096, 8 << 20);
+    fill(40_000..60_000);
+    drop(loans);
+    assert_eq!(store.stats().cache.taken, 0);
+    let view = store.view();
+    (0..60_000u64).for_each(|i| assert_eq!(view.get_vec(TreeId(1), &i.to_be_bytes()).unwrap(), Some(value(i))));
+}

@@ -56,6 +56,7 @@ impl RaftLogReader<TC> for LogStore {
             let entries = log.read_some(next, to, APPLY_READ_BYTES).await?;
             let Some(last) = entries.last() else { return Ok(None) };
             let next = last.log_id.index + 1;
+            log.set_delivered(next);
             let mut ready = entries.into_iter();
             Ok(ready.next().map(|entry| (entry, (log, next, ready))))
         })

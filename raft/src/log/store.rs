@@ -250,6 +250,10 @@ impl LogStore {
         self.shared.state.lock().tail.read(from, to, max_bytes)
     }
 
+    pub(super) fn set_delivered(&self, next: u64) {
+        self.shared.state.lock().tail.set_delivered(next);
+    }
+
     /// Reads from disk, on the blocking pool unless the log runs inline.
     pub(super) async fn read_backend(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Bytes>> {
         if self.inline {

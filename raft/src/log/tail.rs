@@ -5,12 +5,18 @@ use std::collections::VecDeque;
 
 use crate::types::Entry;
 
+/// An entry over this size stays until it is applied, unless another follows. Its proposer holds
+/// the bytes anyway, and each read from disk would add a copy.
+const LARGE_ENTRY_BYTES: usize = 1 << 20;
+
 pub(super) struct Tail {
     entries: VecDeque<(Entry, usize)>,
     bytes: usize,
     max_bytes: usize,
     /// Everything below this index is written to the backend.
     written: u64,
+    /// Everything below this index has been read for apply.
+    delivered: u64,
     /// The indexes of the truncations in the writer's queue. Anything that it writes at or above
     /// them in the meantime is about to be removed, and does not count as written.
     truncations: VecDeque<u64>,
@@ -18,7 +24,14 @@ pub(super) struct Tail {
 
 impl Tail {
     pub fn new(max_bytes: usize, next: u64) -> Tail {
-        Tail { entries: VecDeque::new(), bytes: 0, max_bytes, written: next, truncations: VecDeque::new() }
+        Tail {
+            entries: VecDeque::new(),
+            bytes: 0,
+            max_bytes,
+            written: next,
+            delivered: 0,
+            truncations: VecDeque::new(),
+        }
     }
 
     fn first(&self) -> Option<u64> {
@@ -39,10 +52,17 @@ impl Tail {
         self.trim();
     }
 
+    /// Records that apply has read everything below `next`.
+    pub fn set_delivered(&mut self, next: u64) {
+        self.delivered = next;
+        self.trim();
+    }
+
     fn trim(&mut self) {
         while self.bytes > self.max_bytes
             && let Some((entry, bytes)) = self.entries.front()
             && entry.log_id.index < self.written
+            && (*bytes <= LARGE_ENTRY_BYTES || self.entries.len() > 1 || entry.log_id.index < self.delivered)
         {
             self.bytes -= bytes;
             self.entries.pop_front();

@@ -39,6 +39,8 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum timeout of a vote request. openraft's suggestion (three quarters of a heartbeat) is
 /// shorter than one sync on a slow disk.
 pub(crate) const MIN_VOTE_TIMEOUT: Duration = Duration::from_millis(200);
+/// The largest message after which a stream continues. Batches of ordinary entries are smaller.
+const KEPT_BUFFER_BYTES: usize = 4 << 20;
 /// Pause between attempts to reach a peer that is down.
 const BACKOFF: Duration = Duration::from_millis(100);
 
@@ -164,6 +166,17 @@ fn tied_to_call<S: Stream>(requests: S) -> (impl Stream<Item = S::Item>, oneshot
     (requests.take_until(ended), call)
 }
 
+/// Ends `requests` after a large one, and openraft continues with a new call. On both sides, tonic
+/// keeps a buffer for the largest message until the call ends.
+fn until_large<S: Stream<Item: prost::Message> + Unpin>(requests: S) -> impl Stream<Item = S::Item> {
+    futures_util::stream::unfold(Some(requests), |requests| async move {
+        let mut requests = requests?;
+        let request = requests.next().await?;
+        let rest = (prost::Message::encoded_len(&request) <= KEPT_BUFFER_BYTES).then_some(requests);
+        Some((request, rest))
+    })
+}
+
 impl NetStreamAppend<TC> for Connection {
     fn stream_append<'s, S>(
         &'s mut self,
@@ -181,7 +194,7 @@ impl NetStreamAppend<TC> for Connection {
                 return Ok(Box::pin(futures_util::stream::empty()) as BoxStream<'s, _>);
             };
             let requests = futures_util::stream::iter([first]).chain(input).map(|r| codec::append_to_wire(&r));
-            let (requests, call) = tied_to_call(requests);
+            let (requests, call) = tied_to_call(until_large(requests));
             let requests = self.envelope.wrap(requests);
             let append = |mut client: RaftClient<Channel>| async move { client.append(requests).await };
             let responses = self.call(self.purpose, SETUP_TIMEOUT, append).await?.into_inner();

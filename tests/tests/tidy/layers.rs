@@ -64,7 +64,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "options space",
             "version",
             "shared",
-            "btree checkpoint open stats",
+            "btree checkpoint loan open stats",
             "view",
             "txn",
             "store tree_builder",

@@ -28,10 +28,14 @@ use crate::change::op::verify;
 use crate::command::{Body, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, Stamp};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::state::digest;
+use crate::tree::out_of_line::WORKING_COPIES;
 use crate::tree::position::LogPosition;
 use crate::tree::stamp::TIME_MAX_US;
 use crate::tree::tables::{self, META};
 use bytes::Bytes;
+
+/// A larger command borrows its working memory from the page cache.
+const UNLENT_BYTES_MAX: usize = 2 << 20;
 
 /// The number of membership records to keep. They must cover both durable checkpoints, which they
 /// do because checkpoints are far more frequent than membership changes.
@@ -82,6 +86,12 @@ impl Batch {
             {
                 return Err(DirectoryError::OutOfOrder { offered: entry.position.index, applied: applied.index });
             }
+            let _memory = match &entry.body {
+                Body::Command { payload, .. } if payload.len() > UNLENT_BYTES_MAX => {
+                    self.txn.lend(payload.len() * WORKING_COPIES)
+                }
+                _ => None,
+            };
             replies.push(match &entry.body {
                 Body::Blank => Bytes::new(),
                 Body::Membership(membership) => {

@@ -183,9 +183,9 @@ impl Batch {
             let prefix = out_of_line::prefix(id, description);
             loop {
                 let mut keys: Vec<Vec<u8>> = Vec::new();
-                out_of_line::any(&self.txn, &prefix, |key, _| {
-                    keys.push(key.to_vec());
-                    keys.len() == DELETE_BATCH_KEYS
+                out_of_line::any_record(&self.txn, &prefix, |cursor| {
+                    keys.push(cursor.key().to_vec());
+                    Ok(keys.len() == DELETE_BATCH_KEYS)
                 })?;
                 for key in &keys {
                     self.txn.delete(VALUES, key)?;

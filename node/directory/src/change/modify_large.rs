@@ -163,11 +163,7 @@ pub(crate) fn represented(
         let attribute = match added {
             Some(added) => added,
             None => {
-                let mut values = Vec::new();
-                out_of_line::any(records, &out_of_line::prefix(id, description), |_, value| {
-                    values.push(value.to_vec());
-                    true
-                })?;
+                let values = out_of_line::read(records, &out_of_line::prefix(id, description), 1)?;
                 Attribute::new(description.clone(), values)
             }
         };

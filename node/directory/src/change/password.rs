@@ -10,7 +10,6 @@ use crate::password_policy::{AccountState, DISABLED, PasswordPolicy, PasswordRef
 use crate::settings::RELATIONS_LEVEL;
 use crate::tree::stamp;
 use bindery_model::entry::{AttributeDescription, Entry};
-use bindery_model::modify::Modification;
 use bindery_model::schema::{AttrId, Schema};
 
 /// Octet String, the syntax of `userPassword` in a value of `pwdHistory` (5.3.5).
@@ -79,7 +78,7 @@ pub(crate) fn replaced(schema: &Schema, context: &Context, entry: &mut Entry, ol
     }
 }
 
-/// Updates the state of account `id` after `steps` have turned `old` into `new`, and enforces its
+/// Updates the state of account `id` after a modify has turned `old` into `new`, and enforces its
 /// policy. The receiving node has already checked quality and history, which need the cleartext
 /// password.
 pub(crate) fn modified(
@@ -87,12 +86,12 @@ pub(crate) fn modified(
     context: &Context,
     id: u64,
     (old, new): (&Entry, &mut Entry),
-    steps: &[Modification],
+    changed: &[AttrId],
 ) -> Result<(), Stop> {
     let schema = &*batch.config.schema;
     let touched = |name: &str| {
         let id = schema.attribute_id(name.as_bytes());
-        id.filter(|id| steps.iter().any(|step| step.description.id == *id))
+        id.filter(|id| changed.contains(id))
     };
     let Some(password) = touched("userPassword") else {
         // A manual unlock must clear the failures, or the next one would lock the account again.

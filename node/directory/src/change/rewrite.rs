@@ -12,16 +12,16 @@ use crate::tree::stored::{self, Loaded};
 use bindery_model::SchemaViolation;
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry::{Attribute, Entry};
-use bindery_model::modify::{Modification, apply_modifications};
-use bindery_model::schema::{ObjectClassId, Schema};
+use bindery_model::modify::{ModOp, Modification, apply_modifications};
+use bindery_model::schema::{AttrId, ObjectClassId, Schema};
 
 /// A modification that has been computed but not written.
 pub(super) struct Rewrite {
     id: u64,
     pub(super) old: Loaded,
     pub(super) entry: Entry,
-    /// The steps on the attributes in `entry`.
-    pub(super) in_line: Vec<Modification>,
+    /// The attributes in `entry` that a step names.
+    pub(super) in_line: Vec<AttrId>,
     pub(super) large: Vec<LargeChange>,
 }
 
@@ -34,9 +34,15 @@ impl Rewrite {
     ) -> Result<Rewrite, Stop> {
         let large = modify_large::decide(batch, id, &mut old, &steps)?;
         steps.retain(|step| old.large.iter().all(|(own, _)| *own != step.description));
-        let mut entry = old.entry.clone();
-        apply_modifications(&mut entry, &steps, &batch.config.schema).map_err(modify_error)?;
-        Ok(Rewrite { id, old, entry, in_line: steps, large })
+        // Values that are about to be replaced may have megabytes.
+        let copy = |own: &Attribute| match steps.iter().find(|step| step.description == own.description) {
+            Some(first) if first.op == ModOp::Replace => Attribute::new(own.description.clone(), Vec::new()),
+            _ => own.clone(),
+        };
+        let mut entry = Entry { attributes: old.entry.attributes.iter().map(copy).collect() };
+        let in_line = steps.iter().map(|step| step.description.id).collect();
+        apply_modifications(&mut entry, steps, &batch.config.schema).map_err(modify_error)?;
+        Ok(Rewrite { id, old, entry, in_line, large })
     }
 
     /// Checks the result against the entry's RDN and the schema.

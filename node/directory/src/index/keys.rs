@@ -8,7 +8,7 @@ use super::types::IndexTypes;
 use bindery_model::entry::Entry;
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, AttributeType, Schema};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys of one entry in one index tree, ascending.
 pub type Keys = BTreeSet<Vec<u8>>;
@@ -43,16 +43,24 @@ pub fn each_entry_key<V: AsRef<[u8]>>(
     }
 }
 
-/// Returns the keys to remove and the keys to add when an entry changes from `old` to `new`.
-pub fn changed_keys(
+/// Calls `emit` with each key that an entry loses (false) or gains (true) when it changes from
+/// `old` to `new`. A lost key may repeat.
+pub fn each_changed_key<V: AsRef<[u8]>>(
     index: &Index,
     types: IndexTypes,
-    old: &Entry,
-    new: &Entry,
+    (old, new): (&Entry<V>, &Entry<V>),
     schema: &Schema,
-) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-    let [old, new] = [old, new].map(|entry| entry_keys(index, types, entry, schema));
-    (old.difference(&new).cloned().collect(), new.difference(&old).cloned().collect())
+    mut emit: impl FnMut(&[u8], bool),
+) {
+    let mut is_gained = BTreeMap::<Box<[u8]>, bool>::new();
+    each_entry_key(index, types, new, schema, &mut |key| {
+        is_gained.insert(key.into(), true);
+    });
+    each_entry_key(index, types, old, schema, &mut |key| match is_gained.get_mut(key) {
+        Some(is_gained) => *is_gained = false,
+        None => emit(key, false),
+    });
+    is_gained.into_iter().filter(|(_, is_gained)| *is_gained).for_each(|(key, _)| emit(&key, true));
 }
 
 /// Returns whether a change to `attributes` can affect `index`.

@@ -106,22 +106,16 @@ impl Deltas {
     }
 
     /// Buffers the changes to `types` of one index when entry `id` changes from `old` to `new`.
-    pub(crate) fn change_index(
+    pub(crate) fn change_index<V: AsRef<[u8]>>(
         &mut self,
         index: &Index,
         types: IndexTypes,
         schema: &Schema,
         id: u64,
-        old: &Entry,
-        new: &Entry,
+        old: &Entry<V>,
+        new: &Entry<V>,
     ) {
-        let (removed, added) = keys::changed_keys(index, types, old, new, schema);
-        for key in &removed {
-            self.change_list(index, key, id, false);
-        }
-        for key in &added {
-            self.change_list(index, key, id, true);
-        }
+        keys::each_changed_key(index, types, (old, new), schema, |key, add| self.change_list(index, key, id, add));
     }
 
     fn all(&mut self, indexes: &Indexes, schema: &Schema, id: u64, entry: &Entry, add: bool) {
@@ -231,7 +225,13 @@ fn changed_attributes(old: &Entry, new: &Entry) -> Vec<AttrId> {
 
 /// Reduces both entries to the stretch of values in which they differ, if every value has an index
 /// key of its own. Changing one member of a group then normalises one DN instead of all.
-fn differing_values(index: &Index, types: IndexTypes, schema: &Schema, old: &Entry, new: &Entry) -> Option<[Entry; 2]> {
+fn differing_values<'a>(
+    index: &Index,
+    types: IndexTypes,
+    schema: &Schema,
+    old: &'a Entry,
+    new: &'a Entry,
+) -> Option<[Entry<&'a Vec<u8>>; 2]> {
     let is_dn = schema.attribute_by_id(index.attribute)?.syntax.is_dn_valued();
     if !is_dn || types.without(IndexTypes::PRESENCE) != IndexTypes::EQUALITY {
         return None;
@@ -247,6 +247,9 @@ fn differing_values(index: &Index, types: IndexTypes, schema: &Schema, old: &Ent
     let head = old.values.iter().zip(&new.values).take_while(|(a, b)| a == b).count();
     let tail = old.values[head..].iter().rev().zip(new.values[head..].iter().rev()).take_while(|(a, b)| a == b).count();
     Some([old, new].map(|own| Entry {
-        attributes: vec![Attribute::new(own.description.clone(), own.values[head..own.values.len() - tail].to_vec())],
+        attributes: vec![Attribute::new(
+            own.description.clone(),
+            own.values[head..own.values.len() - tail].iter().collect(),
+        )],
     }))
 }

@@ -86,7 +86,7 @@ impl Image {
             }
         }
         let (rdn, large, taken_in, bytes) = Default::default();
-        let loaded = Loaded { parent: record.entry_id, entry, rdn, large, taken_in };
+        let loaded = Loaded { parent: record.entry_id, entry, rdn, large, taken_in, loans: Vec::new() };
         Image { loaded, bytes, source: Source::Record, current_dn, gaps }.encoded(schema, record)
     }
 

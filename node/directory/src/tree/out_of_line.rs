@@ -12,6 +12,7 @@ use bindery_model::entry::{Attribute, AttributeDescription};
 use bindery_model::entry_codec::{OutOfLine, StoredAttribute, element_bytes, put_value};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttributeType, Schema};
+use bindery_store::Cursor;
 
 /// An attribute with more values than this moves out of line.
 const COUNT_MAX: usize = 256;
@@ -21,6 +22,10 @@ const BYTES_MAX: usize = 64 << 10;
 /// are half the upper limits, so that an attribute near a limit does not keep moving.
 const REINLINE_COUNT: u64 = 128;
 const REINLINE_BYTES: u64 = 32 << 10;
+
+/// The memory that a change needs, as a multiple of the size of its values. Short values need the
+/// most, for their allocations, normal forms and index keys.
+pub(crate) const WORKING_COPIES: usize = 8;
 
 /// These attributes have few values, and are read with every entry or before the client is
 /// authenticated.
@@ -88,15 +93,38 @@ pub(crate) fn any(
     prefix: &[u8],
     mut visit: impl FnMut(&[u8], &[u8]) -> bool,
 ) -> Result<bool, DirectoryError> {
-    let mut cursor = records.records(VALUES);
+    any_record(records, prefix, |cursor| {
+        cursor.load_value()?;
+        Ok(visit(cursor.key(), cursor.value()))
+    })
+}
+
+/// Works like [`any`], but `visit` loads the values that it needs. Each may have megabytes.
+pub(crate) fn any_record(
+    records: &impl Records,
+    prefix: &[u8],
+    mut visit: impl FnMut(&mut Cursor<'_>) -> Result<bool, DirectoryError>,
+) -> Result<bool, DirectoryError> {
+    let mut cursor = records.records(VALUES).keys_only();
     let mut found = cursor.seek(prefix)?;
     while found && cursor.key().starts_with(prefix) {
-        if visit(cursor.key(), cursor.value()) {
+        if visit(&mut cursor)? {
             return Ok(true);
         }
         found = cursor.next()?;
     }
     Ok(false)
+}
+
+/// Reads the first `count_max` values under `prefix`.
+pub(crate) fn read(records: &impl Records, prefix: &[u8], count_max: usize) -> Result<Vec<Vec<u8>>, DirectoryError> {
+    let mut values = Vec::new();
+    any_record(records, prefix, |cursor| {
+        cursor.load_value()?;
+        values.push(cursor.take_value());
+        Ok(values.len() == count_max)
+    })?;
+    Ok(values)
 }
 
 /// Works like [`any`] for a stored attribute, but passes only the values.

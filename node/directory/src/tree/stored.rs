@@ -1,7 +1,7 @@
 //! Loads entries from the store and encodes them for writing. Encoding decides which attributes
 //! move out of line.
 
-use super::out_of_line::{self, Large};
+use super::out_of_line::{self, Large, WORKING_COPIES};
 use super::records::Records;
 use super::tables::{self, ID2ENTRY};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
@@ -9,6 +9,8 @@ use bindery_model::entry::{Attribute, AttributeDescription, Entry};
 use bindery_model::entry_codec;
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::schema::Schema;
+use bindery_store::Loan;
+use std::sync::Arc;
 
 /// An entry that has been read from the store.
 #[derive(Clone)]
@@ -21,6 +23,8 @@ pub(crate) struct Loaded {
     pub(crate) large: Vec<Large>,
     /// The out-of-line attributes whose values have been read into `entry`.
     pub(crate) taken_in: Vec<AttributeDescription>,
+    /// The memory for those values.
+    pub(crate) loans: Vec<Arc<Loan>>,
 }
 
 /// Reads entry `id`, which must exist, without its out-of-line values.
@@ -33,6 +37,7 @@ pub(crate) fn load(records: &impl Records, id: u64) -> Result<Loaded, DirectoryE
             entry: stored.to_entry(),
             large: stored.out_of_line().map(|(attribute, size)| (attribute.description(), size)).collect(),
             taken_in: Vec::new(),
+            loans: Vec::new(),
         })
     })?;
     match loaded {
@@ -61,12 +66,9 @@ impl Loaded {
             std::mem::take(&mut self.large).into_iter().partition(|(description, _)| wanted(description));
         self.large = left;
         let taken: Vec<Large> = taken;
-        for (description, _) in taken {
-            let mut values = Vec::new();
-            out_of_line::any(records, &out_of_line::prefix(id, &description), |_, value| {
-                values.push(value.to_vec());
-                false
-            })?;
+        for (description, size) in taken {
+            self.loans.extend(records.loan((size.bytes as usize).saturating_mul(WORKING_COPIES)).map(Arc::new));
+            let values = out_of_line::read(records, &out_of_line::prefix(id, &description), usize::MAX)?;
             self.entry.attributes.push(Attribute::new(description.clone(), values));
             self.taken_in.push(description);
         }

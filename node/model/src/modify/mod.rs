@@ -89,13 +89,13 @@ pub enum ModifyError {
 /// On error, `entry` may be partly modified. Pass a copy to make the request atomic.
 pub fn apply_modifications(
     entry: &mut Entry,
-    modifications: &[Modification],
+    modifications: impl Into<Vec<Modification>>,
     schema: &Schema,
 ) -> Result<(), ModifyError> {
     let (mut seen, mut rescanned) = (BTreeSet::new(), 0);
-    for modification in modifications {
+    for modification in modifications.into() {
         // The first scan of an attribute is free, however many values it has.
-        if !seen.insert(&modification.description) {
+        if !seen.insert(modification.description.clone()) {
             rescanned += entry.get(&modification.description).map_or(0, |attribute| attribute.values.len());
             if rescanned > MAX_RESCANNED_VALUES {
                 return Err(ModifyError::TooCostly);
@@ -103,14 +103,21 @@ pub fn apply_modifications(
         }
         let id = modification.description.id;
         let attribute = schema.attribute_by_id(id).ok_or(ModifyError::UnknownAttribute(id.0))?;
-        let step = Step { modification, attribute, schema };
+        let step = Step { modification: &modification, attribute, schema };
         if attribute.no_user_modification {
             return Err(ModifyError::NoUserModification { attribute: step.name() });
         }
         match modification.op {
             ModOp::Add => step.add(entry)?,
             ModOp::Delete => step.delete(entry)?,
-            ModOp::Replace => step.replace(entry)?,
+            // An empty list succeeds even if the attribute is absent (RFC 4511 4.6).
+            ModOp::Replace => {
+                // One value without a rule, such as a photo, is neither invalid nor a duplicate.
+                if step.rule().is_some() || modification.values.len() > 1 {
+                    step.distinct_keys()?;
+                }
+                entry.set(modification.description, modification.values);
+            }
             ModOp::Increment => step.increment(entry)?,
         }
     }
@@ -180,14 +187,6 @@ impl Step<'_> {
         if emptied {
             entry.remove(description);
         }
-        Ok(())
-    }
-
-    /// Replaces the values. An empty list succeeds even if the attribute is absent (RFC 4511 4.6).
-    fn replace(&self, entry: &mut Entry) -> Result<(), ModifyError> {
-        let Modification { description, values, .. } = self.modification;
-        self.distinct_keys()?;
-        entry.set(description.clone(), values.clone());
         Ok(())
     }
 

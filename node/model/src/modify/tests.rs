@@ -53,7 +53,7 @@ fn t15_replace_delete_add() {
     let before = entry(schema, &[("objectClass", "inetOrgPerson"), ("cn", "A  B"), ("cn;lang-en", "x")]);
     let one = |op, text, values: &[&str]| {
         let mut changed = before.clone();
-        apply_modifications(&mut changed, &[modification(schema, op, text, values)], schema).map(|()| changed)
+        apply_modifications(&mut changed, [modification(schema, op, text, values)], schema).map(|()| changed)
     };
     assert_eq!(one(Replace, "title", &[]).unwrap(), before);
     assert!(matches!(one(Delete, "title", &[]), Err(ModifyError::NoSuchAttribute { .. })));
@@ -78,7 +78,7 @@ fn many_values_are_compared_by_hash_with_the_same_results() {
     let mut changed = entry(schema, &[]);
     let apply = |changed: &mut Entry, op, values: &[&str]| {
         let mut copy = changed.clone();
-        apply_modifications(&mut copy, &[modification(schema, op, "description", values)], schema)?;
+        apply_modifications(&mut copy, [modification(schema, op, "description", values)], schema)?;
         *changed = copy;
         Ok(())
     };
@@ -104,10 +104,10 @@ fn t17_ordered_and_atomic() {
         modification(schema, Delete, "description", &["x"]),
         modification(schema, Add, "description", &["y"]),
     ];
-    apply_modifications(&mut changed, &modifications, schema).unwrap();
+    apply_modifications(&mut changed, modifications, schema).unwrap();
     assert_eq!(values(schema, &changed, "description"), ["y"]);
     let failing = [modification(schema, Add, "description", &["y1", "y2"]), modification(schema, Delete, "title", &[])];
-    assert!(apply_modifications(&mut changed, &failing, schema).is_err());
+    assert!(apply_modifications(&mut changed, failing, schema).is_err());
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn t16_delete_and_add_of_the_same_value() {
     let schema = schema();
     let mut changed = entry(schema, &[("mail", "a@x")]);
     let modifications = [modification(schema, Delete, "mail", &["a@x"]), modification(schema, Add, "mail", &["A@x"])];
-    apply_modifications(&mut changed, &modifications, schema).unwrap();
+    apply_modifications(&mut changed, modifications, schema).unwrap();
     assert_eq!(values(schema, &changed, "mail"), ["A@x"]);
 }
 
@@ -124,7 +124,7 @@ fn t19_rfc4525_increment() {
     let schema = schema();
     let increment = |name: &str, value: &str, delta: &[&str]| {
         let mut changed = entry(schema, &[(name, value)]);
-        apply_modifications(&mut changed, &[modification(schema, Increment, name, delta)], schema)
+        apply_modifications(&mut changed, [modification(schema, Increment, name, delta)], schema)
             .map(|()| values(schema, &changed, name).remove(0))
     };
     assert_eq!(increment("testIntegerSub", "41", &["1"]).unwrap(), "42");
@@ -137,7 +137,7 @@ fn t19_rfc4525_increment() {
     let longest = "9".repeat(increment::MAX_DIGITS);
     assert!(matches!(increment("testInteger", &longest, &["1"]), Err(ModifyError::TooManyDigits { .. })));
     let mut without = entry(schema, &[("cn", "x")]);
-    let absent = apply_modifications(&mut without, &[modification(schema, Increment, "testInteger", &["1"])], schema);
+    let absent = apply_modifications(&mut without, [modification(schema, Increment, "testInteger", &["1"])], schema);
     assert!(matches!(absent, Err(ModifyError::NoSuchAttribute { .. })));
 }
 
@@ -147,13 +147,13 @@ fn t10_a_superclass_can_be_added_and_deleted() {
     let mut changed = entry(schema, &[("objectClass", "inetOrgPerson"), ("cn", "a"), ("sn", "b")]);
     let before = changed.clone();
     let absent = [modification(schema, Delete, "objectClass", &["person"])];
-    assert!(matches!(apply_modifications(&mut changed, &absent, schema), Err(ModifyError::NoSuchValue { .. })));
-    apply_modifications(&mut changed, &[modification(schema, Add, "objectClass", &["person"])], schema).unwrap();
+    assert!(matches!(apply_modifications(&mut changed, absent, schema), Err(ModifyError::NoSuchValue { .. })));
+    apply_modifications(&mut changed, [modification(schema, Add, "objectClass", &["person"])], schema).unwrap();
     // The OID and the name refer to the same class.
-    apply_modifications(&mut changed, &[modification(schema, Delete, "objectClass", &["2.5.6.6"])], schema).unwrap();
+    apply_modifications(&mut changed, [modification(schema, Delete, "objectClass", &["2.5.6.6"])], schema).unwrap();
     assert_eq!(changed, before);
     schema.check_entry(&changed).unwrap();
-    apply_modifications(&mut changed, &[modification(schema, Delete, "objectClass", &[])], schema).unwrap();
+    apply_modifications(&mut changed, [modification(schema, Delete, "objectClass", &[])], schema).unwrap();
     assert!(schema.check_entry(&changed).is_err());
 }
 
@@ -161,10 +161,10 @@ fn t10_a_superclass_can_be_added_and_deleted() {
 fn without_an_equality_rule_bytes_are_compared() {
     let schema = schema();
     let mut changed = entry(schema, &[("testNoRule", "a")]);
-    apply_modifications(&mut changed, &[modification(schema, Add, "testNoRule", &["A"])], schema).unwrap();
+    apply_modifications(&mut changed, [modification(schema, Add, "testNoRule", &["A"])], schema).unwrap();
     let again = [modification(schema, Add, "testNoRule", &["a"])];
-    assert!(matches!(apply_modifications(&mut changed, &again, schema), Err(ModifyError::ValueExists { .. })));
-    apply_modifications(&mut changed, &[modification(schema, Delete, "testNoRule", &["a"])], schema).unwrap();
+    assert!(matches!(apply_modifications(&mut changed, again, schema), Err(ModifyError::ValueExists { .. })));
+    apply_modifications(&mut changed, [modification(schema, Delete, "testNoRule", &["a"])], schema).unwrap();
     assert_eq!(values(schema, &changed, "testNoRule"), ["A"]);
 }
 
@@ -173,7 +173,7 @@ fn no_user_modification() {
     let schema = schema();
     let mut changed = entry(schema, &[("cn", "a")]);
     let stamp = [modification(schema, Replace, "createTimestamp", &["20250101000000Z"])];
-    assert!(matches!(apply_modifications(&mut changed, &stamp, schema), Err(ModifyError::NoUserModification { .. })));
+    assert!(matches!(apply_modifications(&mut changed, stamp, schema), Err(ModifyError::NoUserModification { .. })));
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn invalid_values() {
     let schema = schema();
     let mut changed = entry(schema, &[("cn", "a")]);
     let bad = [modification(schema, Add, "uidNumber", &["1", "x"])];
-    let error = apply_modifications(&mut changed, &bad, schema).unwrap_err();
+    let error = apply_modifications(&mut changed, bad, schema).unwrap_err();
     assert!(matches!(error, ModifyError::InvalidValue { index: 2, .. }));
     assert!(error.to_string().starts_with("uidNumber: value 2"), "{error}");
 }
@@ -217,7 +217,7 @@ fn repeated_scans_of_a_large_attribute_are_refused() {
         list.push(modification(schema, Add, "description", &["x"]));
         list.push(modification(schema, Delete, "description", &["x"]));
     }
-    assert_eq!(apply_modifications(&mut entry.clone(), &list, schema), Err(ModifyError::TooCostly));
+    assert_eq!(apply_modifications(&mut entry.clone(), &list[..], schema), Err(ModifyError::TooCostly));
     list.truncate(1_000);
-    apply_modifications(&mut entry, &list, schema).unwrap();
+    apply_modifications(&mut entry, list, schema).unwrap();
 }

@@ -176,17 +176,37 @@ impl<'a> Cursor<'a> {
         if self.is_outside {
             self.outside.clear();
             if !self.keys_only {
-                let (length, pointer) = decode_reference(cell.bytes, self.leaf_pointer.map_or(0, |p| p.block))?;
-                let claimant = self.claimant();
-                let outside = &mut self.outside;
-                value::with_outside(self.cache, claimant, cell.kind, length, pointer, |bytes| {
-                    outside.clear();
-                    outside.extend_from_slice(bytes);
-                })?;
+                self.load_value()?;
             }
         }
         self.valid = true;
         Ok(true)
+    }
+
+    /// Loads the value that [`Cursor::keys_only`] has skipped. The cursor must be on a record.
+    pub fn load_value(&mut self) -> Result<(), StoreError> {
+        if !self.is_outside {
+            return Ok(());
+        }
+        let cell = Node::new(&self.leaf).value(self.index);
+        let (length, pointer) = decode_reference(cell.bytes, self.leaf_pointer.map_or(0, |p| p.block))?;
+        if cell.kind == ValueKind::Chain {
+            // Both values may have megabytes, so free one before reading the other.
+            self.outside = Vec::new();
+            self.outside = value::read_chain(self.cache, length, pointer)?;
+            return Ok(());
+        }
+        let claimant = self.claimant();
+        let outside = &mut self.outside;
+        value::with_outside(self.cache, claimant, cell.kind, length, pointer, |bytes| {
+            outside.clear();
+            outside.extend_from_slice(bytes);
+        })
+    }
+
+    /// Returns the current value without copying a long one. Call it once per record.
+    pub fn take_value(&mut self) -> Vec<u8> {
+        if self.valid && self.is_outside { std::mem::take(&mut self.outside) } else { self.value().to_vec() }
     }
 
     fn claimant(&self) -> Claimant<'static> {

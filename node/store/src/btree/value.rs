@@ -104,6 +104,12 @@ pub fn with_outside<R>(
             if payload.len() == length { Ok(read(payload)) } else { Err(corrupt(pointer.block)) }
         });
     }
+    Ok(read(&read_chain(cache, length, pointer)?))
+}
+
+/// Reads a value that spans several pages.
+pub fn read_chain(cache: &Cache, length: usize, pointer: PagePtr) -> Result<Vec<u8>, StoreError> {
+    let corrupt = |block| StoreError::Corrupt { block, what: "value length" };
     let parts = chain_pages(cache, pointer, length)?;
     let mut value = Vec::with_capacity(length);
     for part in parts {
@@ -118,7 +124,7 @@ pub fn with_outside<R>(
     if value.len() != length {
         return Err(corrupt(pointer.block));
     }
-    Ok(read(&value))
+    Ok(value)
 }
 
 /// Frees the pages of a replaced or deleted value.

@@ -4,12 +4,19 @@
 //! frames belong to a single thread.
 #![allow(unsafe_code)]
 
+use std::sync::atomic::Ordering;
+
 use super::epoch::EpochGuard;
 use super::owned::Owned;
-use super::state::Cache;
+use super::state::{Cache, Claimant};
 use crate::error::StoreError;
-use crate::layout::PagePtr;
+use crate::layout::{MAX_ORDER, PagePtr};
 use crate::page;
+
+/// Loans leave the cache eight of the largest pages, so that the writer always finds a window.
+const KEPT_FRAMES: u32 = 8 << MAX_ORDER;
+/// Loans also leave it 1/n of its frames, for the pages that other requests need.
+const KEPT_SHARE: u32 = 5;
 
 /// Keeps a reader inside an epoch. The pages that it returns cannot outlive it.
 pub struct ReadGuard<'a> {
@@ -37,6 +44,27 @@ impl Cache {
         // a page, and the transaction cannot read it meanwhile, since its mutating methods take
         // `&mut self`. Only the writer itself writes unpublished pages out.
         unsafe { self.arena.page_mut(owned.frame(), owned.order()) }
+    }
+
+    /// Takes 1 MiB out of the cache and returns its memory to the system. Returns `None` if the
+    /// cache cannot spare it. The caller must not be inside an epoch.
+    pub fn lend(&self) -> Option<Owned> {
+        let spare = self.frame_count.saturating_sub(KEPT_FRAMES.max(self.frame_count / KEPT_SHARE)) >> MAX_ORDER;
+        self.lent.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |lent| (lent < spare).then_some(lent + 1)).ok()?;
+        // An I/O error poisons the store, so the next read or write reports it.
+        let Ok(Some(owned)) = self.allocate(MAX_ORDER, Claimant::Reader) else {
+            self.lent.fetch_sub(1, Ordering::Relaxed);
+            return None;
+        };
+        // SAFETY: the frames are unmapped, and their new token has handed out no reference.
+        unsafe { self.arena.decommit(owned.frame(), owned.order()) };
+        Some(owned)
+    }
+
+    /// Takes back what [`Cache::lend`] has returned.
+    pub fn take_back(&self, owned: Owned) {
+        self.free_unmapped(owned);
+        self.lent.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Copies a page to `out`, which must have the same length. The caller must own the page or

@@ -67,6 +67,18 @@ impl Arena {
         // exclusive access.
         unsafe { std::slice::from_raw_parts_mut(self.base.as_ptr().add(start), length) }
     }
+
+    /// Returns the memory of a page to the system. The frames then read as zeros.
+    ///
+    /// # Safety
+    /// No reference to these frames may exist.
+    pub unsafe fn decommit(&self, frame: u32, order: u8) {
+        let (start, length) = self.range(frame, order);
+        // If the kernel refuses, the memory merely stays resident.
+        // SAFETY: `range` checked the bounds, the range stays mapped, and nobody sees it change.
+        // The kernel refuses an unaligned start, and `Cache::lend` passes whole system pages.
+        let _ = unsafe { madvise(self.base.as_ptr().add(start).cast(), length, Advice::LinuxDontNeed) };
+    }
 }
 
 impl Drop for Arena {

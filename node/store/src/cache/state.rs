@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::{Condvar, Mutex};
 
@@ -74,6 +74,8 @@ pub struct Cache {
     pub(super) staging: Mutex<Option<AlignedBuffer>>,
     /// Generation of the newest published version. Newer pages belong to the writer.
     published: AtomicU64,
+    /// The number of runs that [`Cache::lend`] has handed out.
+    pub(super) lent: AtomicU32,
     pub(super) counters: Counters,
     /// Wakes the trickle thread.
     pub(super) wakeup: Wakeup,
@@ -127,6 +129,7 @@ impl Cache {
             file,
             staging: Mutex::default(),
             published: AtomicU64::new(0),
+            lent: AtomicU32::new(0),
             counters: Counters::default(),
             wakeup: Wakeup::default(),
         })

@@ -218,9 +218,21 @@ impl Backend for SegmentedLog {
             let shared = self.writable(first.log_id.index, record_bytes(first.bytes.len()))?;
             let mut segment = shared.lock();
             let (mut buffer, mut taken, mut end) = (Vec::new(), 0, segment.end);
+            if first.bytes.len() > WRITE_BYTES {
+                // Three writes save a copy. The checksum exposes a crash between them.
+                Header::new(first.log_id.index, synced, generation, &first.bytes).write_head(&mut buffer);
+                let padding = vec![0; record_bytes(first.bytes.len()) as usize - buffer.len() - first.bytes.len()];
+                for part in [&buffer[..], &first.bytes, &padding].into_iter().filter(|part| !part.is_empty()) {
+                    segment.file.write_at(part, end)?;
+                    end += part.len() as u64;
+                }
+                segment.extend(&rest[..1]);
+                rest = &rest[1..];
+                continue;
+            }
             for record in rest {
                 let bytes = record_bytes(record.bytes.len());
-                if taken > 0 && (end + bytes > self.segment_bytes || buffer.len() >= WRITE_BYTES) {
+                if taken > 0 && (end + bytes > self.segment_bytes || buffer.len() + record.bytes.len() > WRITE_BYTES) {
                     break;
                 }
                 Header::new(record.log_id.index, synced, generation, &record.bytes).write(&record.bytes, &mut buffer);

@@ -44,16 +44,19 @@ impl Header {
     }
 
     pub fn write(&self, data: &[u8], out: &mut Vec<u8>) {
-        // Growing the buffer again for the padding would copy a large entry once more.
         out.reserve(self.record_bytes() as usize);
+        self.write_head(out);
+        out.extend_from_slice(data);
+        out.resize(out.len().next_multiple_of(ALIGN as usize), 0);
+    }
+
+    pub fn write_head(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&MAGIC.to_le_bytes());
         out.extend_from_slice(&self.length.to_le_bytes());
         out.extend_from_slice(&self.index.to_le_bytes());
         out.extend_from_slice(&self.synced.to_le_bytes());
         out.extend_from_slice(&self.generation.to_le_bytes());
         out.extend_from_slice(&self.checksum.to_le_bytes());
-        out.extend_from_slice(data);
-        out.resize(out.len().next_multiple_of(ALIGN as usize), 0);
     }
 
     /// Returns `None` if the bytes are not a plausible header.
