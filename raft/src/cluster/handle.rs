@@ -23,6 +23,7 @@ use crate::service::raft::RaftServer;
 use crate::state::clocks::ClockStatus;
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
+use crate::state::outage::{NO_QUORUM, Outage, ROLL_CALL_AFTER, WithoutQuorum};
 use crate::state::requests::Proposed;
 use crate::state::running::Running;
 use crate::status::ClusterStatus;
@@ -84,14 +85,32 @@ impl Cluster {
     /// Replicates a command and returns after this node has applied it. A follower forwards the
     /// command to the leader.
     pub async fn propose(&self, payload: Bytes, deadline: Instant) -> Result<Proposed, ProposeError> {
-        self.inner.propose(payload, false, deadline).await
+        self.inner.propose(payload, false, WithoutQuorum::Wait, deadline).await
     }
 
     /// Works like [`Cluster::propose`], but also retries until `deadline` when the outcome of an
     /// attempt is unknown, for example because the leader died. The machine must apply the command
     /// only once, and give the same reply for every duplicate.
     pub async fn propose_repeatable(&self, payload: Bytes, deadline: Instant) -> Result<Proposed, ProposeError> {
-        self.inner.propose(payload, true, deadline).await
+        self.inner.propose(payload, true, WithoutQuorum::Wait, deadline).await
+    }
+
+    /// Works like [`Cluster::propose_repeatable`], but gives up early if there is no quorum. See
+    /// [`Cluster::quorum_lost`].
+    pub async fn propose_impatiently(&self, payload: Bytes, deadline: Instant) -> Result<Proposed, ProposeError> {
+        self.inner.propose(payload, true, WithoutQuorum::Fail, deadline).await
+    }
+
+    /// Resolves with a diagnostic message once most voters have been unreachable for a little more
+    /// than two election timeouts since the call. An election or a slow disk does not trigger it.
+    pub async fn quorum_lost(&self) -> String {
+        let mut outage = Outage::default();
+        loop {
+            tokio::time::sleep(ROLL_CALL_AFTER).await;
+            if self.inner.running().is_some_and(|running| outage.is_confirmed(&running)) {
+                return NO_QUORUM.to_owned();
+            }
+        }
     }
 
     /// Performs a linearizable read. The returned version contains everything that any node

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Duration;
 
 use crate::clock::{Clock, Randomness};
@@ -17,7 +17,7 @@ use crate::data_dir::log::open_log;
 use crate::error::StartError;
 use crate::freshness::Freshness;
 use crate::machine::Machine;
-use crate::member::{form, upkeep};
+use crate::member::{form, roll_call, upkeep};
 use crate::network::Network;
 use crate::options::Options;
 use crate::read::barrier;
@@ -193,6 +193,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     let (barriers, waiting) = barrier::queue();
     let (proposer, proposals) = proposer::queue(inner.options.max_pending_proposals);
     let (forwarder, forwarded) = proposer::queue(inner.options.max_pending_proposals);
+    let (roll_calls, wanted_roll_calls) = mpsc::channel(1);
     let running = Arc::new(Running {
         id: member.node_id,
         cluster_id: member.cluster_id,
@@ -203,6 +204,8 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         barriers,
         proposer,
         forwarder,
+        roll_calls,
+        quorums_heard: AtomicU64::new(0),
         receiving: tokio::sync::Mutex::new(()),
         changes: tokio::sync::Mutex::new(()),
         last_stamp_us: AtomicU64::new(0),
@@ -223,6 +226,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     clocks::spawn(inner, &running);
     fitness::spawn(inner, &running);
     catch_up::spawn(inner, &running);
+    roll_call::spawn(inner, &running, wanted_roll_calls);
     upkeep::spawn(inner, &running);
     tracing::info!(name = inner.options.name, id = running.id, "member");
     inner.phase.send_replace(Phase::Running(running));

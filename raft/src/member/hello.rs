@@ -8,6 +8,7 @@ use tonic::transport::Channel;
 
 use crate::rpc::channels::Purpose;
 use crate::state::inner::Inner;
+use crate::types::Member;
 
 /// The timeout of a single request.
 pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,6 +22,11 @@ impl Inner {
     /// Asks the node at `address` for its identity.
     pub(super) async fn ask(&self, address: &str) -> Result<wire::HelloReply, String> {
         self.greet(address, false).await
+    }
+
+    /// Returns the answer from `address`, if it comes from the data directory of `member`.
+    pub(super) async fn find(&self, member: &Member, address: &str) -> Option<wire::HelloReply> {
+        self.ask(address).await.ok().filter(|hello| hello.incarnation[..] == member.incarnation)
     }
 
     /// Works like [`Inner::ask`], and can also request the log state. That makes the reply wait

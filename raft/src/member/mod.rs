@@ -2,13 +2,14 @@
 //!
 //! Read `hello` and `form` for a blank node, `admit` and `change` for the leader, then `upkeep`
 //! and `silence` for the background work. `survey` collects the state of the other members, and
-//! `floor` evaluates it.
+//! `floor` evaluates it. `roll_call` counts the voters that are present.
 
 mod admit;
 mod change;
 pub(crate) mod floor;
 pub(crate) mod form;
 mod hello;
+pub(crate) mod roll_call;
 mod silence;
 mod survey;
 pub(crate) mod upkeep;

@@ -46,6 +46,7 @@ impl Inner {
             founders: self.founder_names(),
             removed: self.has_removed(&request.incarnation),
             process: self.process,
+            abstains: self.running().is_none_or(|running| !running.freshness.may_follow()),
             ..wire::HelloReply::default()
         };
         match identity.member {

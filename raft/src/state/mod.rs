@@ -2,12 +2,13 @@
 //! `Running`.
 //!
 //! Read `inner` and `running` first. `requests`, `clocks`, `lease` and `shown` define parts of
-//! that state. `leader` and `voters` are queries that several modules share.
+//! that state. `leader`, `voters` and `outage` are queries that several modules share.
 
 pub(crate) mod clocks;
 pub(crate) mod inner;
 pub(crate) mod leader;
 pub(crate) mod lease;
+pub(crate) mod outage;
 pub(crate) mod requests;
 pub(crate) mod running;
 pub(crate) mod shown;

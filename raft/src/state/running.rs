@@ -37,6 +37,10 @@ pub(crate) struct Running {
     pub proposer: mpsc::Sender<Proposal>,
     /// Commands to forward to the leader.
     pub forwarder: mpsc::Sender<Proposal>,
+    /// Requests for a roll call of the voters.
+    pub roll_calls: mpsc::Sender<()>,
+    /// The number of roll calls that have found a quorum.
+    pub quorums_heard: AtomicU64,
     /// Held while this node receives a snapshot.
     pub receiving: Mutex<()>,
     /// Held while this node changes the membership.

@@ -1,6 +1,7 @@
 //! Routes a proposal to the local log or to the leader, and retries it when that is safe.
 
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
@@ -10,6 +11,7 @@ use crate::codec::MAX_COMMAND_BYTES;
 use crate::error::ProposeError;
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
+use crate::state::outage::{NO_QUORUM, Outage, WithoutQuorum};
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
 
@@ -21,7 +23,7 @@ pub(super) const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Inner {
     /// See [`crate::Cluster::propose`] and [`crate::Cluster::propose_repeatable`].
-    pub async fn propose(&self, payload: Bytes, repeatable: bool, deadline: Instant) -> Result<Proposed, ProposeError> {
+    pub async fn propose(&self, payload: Bytes, repeatable: bool, without_quorum: WithoutQuorum, deadline: Instant) -> Result<Proposed, ProposeError> {
         if payload.len() > MAX_COMMAND_BYTES {
             return Err(ProposeError::NotApplied { why: format!("a command of {} bytes is too large", payload.len()) });
         }
@@ -32,10 +34,12 @@ impl Inner {
         // Set once an attempt has had an unknown outcome. The command may then be in a log, so the
         // result can no longer be "not applied".
         let mut lost = None;
+        let mut outage = Outage::default();
+        let mut is_cut_off = |running: &Running| without_quorum == WithoutQuorum::Fail && outage.is_confirmed(running);
         loop {
             let until = if lost.is_some() { deadline } else { give_up };
             let attempt = match self.wait_running(until).await {
-                Ok(running) => self.attempt(&running, payload.clone(), repeatable, deadline).await,
+                Ok(running) => self.attempt(&running, payload.clone(), repeatable, &mut is_cut_off, deadline).await,
                 Err(why) => Attempt::NotApplied(why),
             };
             let why = match attempt {
@@ -46,6 +50,10 @@ impl Inner {
                     why
                 }
             };
+            if self.running().is_some_and(|running| is_cut_off(&running)) {
+                let why = NO_QUORUM.to_owned();
+                return Err(if lost.is_some() { ProposeError::Unknown { why } } else { ProposeError::NotApplied { why } });
+            }
             let ended = matches!(*self.phase.borrow(), Phase::Failed(_) | Phase::Stopped);
             let until = if lost.is_some() { deadline } else { give_up };
             if ended || (lost.is_some() && !repeatable) || Instant::now() + RETRY_PAUSE >= until {
@@ -60,7 +68,15 @@ impl Inner {
 
     /// Makes one attempt at the current leader. Succeeds only after this node has applied the
     /// command, so that a client can read its own writes here.
-    async fn attempt(&self, running: &Running, payload: Bytes, repeatable: bool, deadline: Instant) -> Attempt {
+    async fn attempt(&self, running: &Running, payload: Bytes, repeatable: bool, is_cut_off: &mut impl FnMut(&Running) -> bool, deadline: Instant) -> Attempt {
+        // A command sent to a silent leader would only turn "not applied" into "outcome unknown".
+        if running.leader_silent.load(Ordering::Relaxed) {
+            // The flag may be older than the latest election.
+            let _ = tokio::time::timeout(LEADER_POLL_INTERVAL, running.listen_for_leader()).await;
+            if running.leader_silent.load(Ordering::Relaxed) {
+                return Attempt::NotApplied("no leader".into());
+            }
+        }
         let leader = running.leader();
         let mut sent = pin!(async {
             match &leader {
@@ -75,14 +91,21 @@ impl Inner {
                 Err(_) if repeatable && running.leader() != leader => {
                     break Attempt::Unknown("the leader changed before it answered".into());
                 }
+                Err(_) if is_cut_off(running) => break Attempt::Unknown(NO_QUORUM.into()),
                 Err(_) => {}
             }
         };
         let Attempt::Done(proposed) = attempt else { return attempt };
-        match tokio::time::timeout_at(deadline, running.apply.applied.wait(proposed.position.index)).await {
-            Ok(true) => Attempt::Done(proposed),
-            Ok(false) => Attempt::Unknown("this node stopped before it had applied the write".into()),
-            Err(_) => Attempt::Unknown("this node has not yet applied the write".into()),
+        let mut applied = pin!(running.apply.applied.wait(proposed.position.index));
+        loop {
+            match tokio::time::timeout(LEADER_POLL_INTERVAL, &mut applied).await {
+                Ok(true) => return Attempt::Done(proposed),
+                Ok(false) => return Attempt::Unknown("this node stopped before it had applied the write".into()),
+                Err(_) if Instant::now() >= deadline || is_cut_off(running) => {
+                    return Attempt::Unknown("this node has not yet applied the write".into());
+                }
+                Err(_) => {}
+            }
         }
     }
 }
