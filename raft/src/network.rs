@@ -22,6 +22,12 @@ pub trait Network: Send + Sync + 'static {
     /// Returns a lazily connected channel to `address` (`host:port`), without blocking. Each
     /// channel must use its own connection, with keepalive to detect a half-open one.
     fn connect(&self, address: &str) -> Result<Channel, ConnectError>;
+
+    /// Works like [`Network::connect`], for sending bulk data. A real network should use
+    /// [`BULK_PING_TIMEOUT`].
+    fn connect_for_bulk(&self, address: &str) -> Result<Channel, ConnectError> {
+        self.connect(address)
+    }
 }
 
 /// The authenticated name of the node that sent a request.
@@ -47,6 +53,9 @@ impl Sender {
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The HTTP/2 ping interval and ping timeout. A dead peer is detected within twice this time.
 pub const KEEPALIVE: Duration = Duration::from_secs(2);
+/// The ping timeout of a connection that carries bulk data. A ping may queue behind a whole HTTP/2
+/// window, which takes this long at about 50 KiB/s.
+pub const BULK_PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The HTTP/2 windows allow one snapshot chunk in flight, and bound buffering for a slow receiver.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
@@ -85,6 +94,10 @@ pub struct TcpNetwork;
 impl Network for TcpNetwork {
     fn connect(&self, address: &str) -> Result<Channel, ConnectError> {
         Ok(endpoint("http", address)?.connect_lazy())
+    }
+
+    fn connect_for_bulk(&self, address: &str) -> Result<Channel, ConnectError> {
+        Ok(endpoint("http", address)?.keep_alive_timeout(BULK_PING_TIMEOUT).connect_lazy())
     }
 }
 

@@ -24,6 +24,7 @@ use crate::read::barrier;
 use crate::rpc::addresses::Addresses;
 use crate::rpc::channels::Channels;
 use crate::rpc::client::Dialer;
+use crate::rpc::laggards::Laggards;
 use crate::runtime;
 use crate::state::clocks::Clocks;
 use crate::state::inner::{Inner, Phase};
@@ -157,7 +158,9 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     let apply = Arc::new(ApplyState::new(inner.machine.clone(), blocking.clone()));
     let addresses = Addresses::new(inner.options.peers.clone());
     let freshness = Arc::new(Freshness::new(inner.identity.lock().is_new()));
+    let laggards = Laggards::default();
     let dialer = Dialer {
+        laggards: laggards.clone(),
         freshness: freshness.clone(),
         candidacy: Arc::default(),
         channels: inner.channels.clone(),
@@ -222,7 +225,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     barrier::spawn(inner, &running, waiting);
     proposer::spawn(inner, &running, proposals);
     forward::spawn(inner, &running, forwarded);
-    checkpoint::spawn(inner, &running);
+    checkpoint::spawn(inner, &running, laggards);
     clocks::spawn(inner, &running);
     fitness::spawn(inner, &running);
     catch_up::spawn(inner, &running);

@@ -2,10 +2,11 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bindery_proto::raft::raft_client::RaftClient;
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -25,6 +26,7 @@ use tonic::transport::Channel;
 use super::addresses::Addresses;
 use super::channels::{Channels, Purpose};
 use super::envelope::Envelope;
+use super::laggards::Laggards;
 use super::snapshot_send;
 use crate::blocking::BlockingCalls;
 use crate::codec::{self, MAX_MESSAGE_BYTES};
@@ -49,6 +51,7 @@ const BACKOFF: Duration = Duration::from_millis(100);
 pub(crate) struct Dialer {
     pub channels: Channels,
     pub addresses: Addresses,
+    pub laggards: Laggards,
     pub cluster_id: [u8; 16],
     pub me: u64,
     pub blocking: BlockingCalls,
@@ -198,10 +201,19 @@ impl NetStreamAppend<TC> for Connection {
             let requests = self.envelope.wrap(requests);
             let append = |mut client: RaftClient<Channel>| async move { client.append(requests).await };
             let responses = self.call(self.purpose, SETUP_TIMEOUT, append).await?.into_inner();
-            let responses = responses.map(move |response| {
+            let mut responses = responses.map(move |response| {
                 let _lives_as_long_as_the_responses = &call;
                 let response = response.map_err(|s| unreachable_peer(&s))?;
                 codec::append_result_from_wire(response).map_err(|e| invalid_response(&e))
+            });
+            if self.purpose != Purpose::Append {
+                return Ok(Box::pin(responses) as BoxStream<'s, _>);
+            }
+            let (laggards, id) = (self.dialer.laggards.clone(), self.envelope.to);
+            let mut abandoned = Box::pin(async move { laggards.abandoned(id).await }.fuse());
+            let responses = futures_util::stream::poll_fn(move |context| match abandoned.poll_unpin(context) {
+                Poll::Ready(()) => Poll::Ready(Some(Err(unreachable_peer(&Status::aborted("too far behind"))))),
+                Poll::Pending => responses.poll_next_unpin(context),
             });
             Ok(Box::pin(responses) as BoxStream<'s, _>)
         })

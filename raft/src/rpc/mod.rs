@@ -1,9 +1,10 @@
 //! Sends openraft's messages over gRPC. `service` receives them.
 //!
-//! Read `envelope`, `channels` and `addresses`, then `client` and `snapshot_send`.
+//! Read `envelope`, `channels`, `addresses` and `laggards`, then `client` and `snapshot_send`.
 
 pub(crate) mod addresses;
 pub(crate) mod channels;
 pub(crate) mod client;
 pub(crate) mod envelope;
+pub(crate) mod laggards;
 pub(crate) mod snapshot_send;

@@ -21,9 +21,11 @@ use crate::types::Vote;
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 /// Chunks read ahead of the network.
 const READ_AHEAD: usize = 1;
-/// Either side aborts the transfer if no frame passes for this long. The wait for the final
-/// response, during which the receiver syncs the snapshot, is not limited.
+/// Either side aborts the transfer if no frame passes for this long.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the receiver may take to sync and install a snapshot. A node with a hung disk still
+/// answers pings, and would pin the leader's log forever.
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 pub(crate) fn checksum(sequence: u64, data: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64_with_seed(data, sequence)
@@ -94,8 +96,42 @@ pub(super) async fn send(
         let response = client.snapshot(envelope.wrap(ReceiverStream::new(receiver))).await?.into_inner();
         Ok::<_, Status>(vote_from_wire(need(response.vote, "vote")?))
     };
-    let (fed, answer) = futures_util::future::join(feed, call).await;
+    let answer = answer_within(INSTALL_TIMEOUT, feed, call).await;
     drop(pin);
-    fed?;
     answer
+}
+
+/// Waits for `call`, until `feed` fails or `limit` has passed since its end.
+async fn answer_within<T>(
+    limit: Duration,
+    feed: impl Future<Output = Result<(), Status>>,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let expiry = async {
+        feed.await?;
+        tokio::time::sleep(limit).await;
+        Err(Status::deadline_exceeded("timed out waiting for the snapshot to be installed"))
+    };
+    tokio::select! {
+        biased;
+        failure = expiry => failure,
+        answer = call => answer,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use tonic::Code;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_receiver_that_never_answers_is_given_up() {
+        let sent = answer_within::<()>(Duration::from_millis(1), ready(Ok(())), pending()).await;
+        assert_eq!(sent.unwrap_err().code(), Code::DeadlineExceeded);
+        let stuck = answer_within::<()>(INSTALL_TIMEOUT, ready(Err(Status::aborted(""))), pending()).await;
+        assert_eq!(stuck.unwrap_err().code(), Code::Aborted);
+    }
 }

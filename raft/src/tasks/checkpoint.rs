@@ -1,12 +1,13 @@
 //! Checkpoints the state machine and purges the log that the checkpoints cover.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Duration, Instant};
 
+use crate::rpc::laggards::Laggards;
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 
@@ -15,8 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A generous bound. openraft normally registers a checkpoint within microseconds.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An outgoing snapshot pins the entries after it, up to this multiple of `retain_log_bytes`. A
-/// slow receiver must not fill the disk, so beyond that it will need another snapshot.
+/// A slow follower or an outgoing snapshot pins the log, up to this multiple of
+/// `retain_log_bytes`. It must not fill the disk, so beyond that the follower gets a new snapshot.
 const PINNED_LOG_FACTOR: u64 = 4;
 
 /// How often the last log index is sampled.
@@ -41,7 +42,7 @@ impl IndexSamples {
     }
 }
 
-pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
+pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, laggards: Laggards) {
     let (weak_inner, weak_running) = (Arc::downgrade(inner), Arc::downgrade(running));
     inner.spawn(async move {
         let mut last = Instant::now();
@@ -65,7 +66,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
                 continue;
             }
             (last, last_bytes, last_index) = (Instant::now(), bytes, index);
-            if !checkpoint(&inner, &running, old).await {
+            if !checkpoint(&inner, &running, &laggards, old).await {
                 return;
             }
         }
@@ -74,7 +75,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
 
 /// Takes a checkpoint, then purges entries up to `old` and those that exceed the size limit.
 /// Returns whether the task should continue.
-async fn checkpoint(inner: &Inner, running: &Running, old: Option<u64>) -> bool {
+async fn checkpoint(inner: &Inner, running: &Running, laggards: &Laggards, old: Option<u64>) -> bool {
     let machine = inner.machine.clone();
     let result = running.blocking.run(move || machine.checkpoint().map(|()| machine.durable())).await;
     let durable = match result {
@@ -108,9 +109,27 @@ async fn checkpoint(inner: &Inner, running: &Running, old: Option<u64>) -> bool 
     let too_much = running.log.purge_boundary(durable.index, pinned_bytes);
     if let Some(upto) = beyond.max(old).max(too_much) {
         tracing::debug!(upto, "purging the log");
-        return running.raft.trigger().purge_log(upto).await.is_ok();
+        if running.raft.trigger().purge_log(upto).await.is_err() {
+            return false;
+        }
+        if too_much.is_some() {
+            abandon_laggards(running, laggards, upto).await;
+        }
     }
     true
+}
+
+/// Stops sending the log to the followers that lack entry `upto`.
+async fn abandon_laggards(running: &Running, laggards: &Laggards, upto: u64) {
+    // Let the core take the purge request first. It would otherwise just reopen the streams.
+    let _ = running.raft.with_raft_state(|_| ()).await;
+    let progress = running.metrics().replication.into_iter().flatten();
+    let behind: BTreeSet<u64> =
+        progress.filter(|(_, matched)| matched.is_none_or(|at| at.index < upto)).map(|(id, _)| id).collect();
+    for name in behind.iter().filter_map(|id| running.member_name(*id)) {
+        tracing::warn!("{name} is too far behind and needs a snapshot; check its disk and network, or raise raft.retain_log");
+    }
+    laggards.abandon(behind);
 }
 
 #[cfg(test)]
