@@ -9,6 +9,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Duration;
 
 use crate::clock::{Clock, Randomness};
+use crate::codec::{MAX_MEMBERS, MAX_NAME_BYTES};
 use crate::core::applier::Applier;
 use crate::core::apply::ApplyState;
 use crate::core::state_machine::{Raft, StateMachine};
@@ -17,7 +18,7 @@ use crate::data_dir::log::open_log;
 use crate::error::StartError;
 use crate::freshness::Freshness;
 use crate::machine::Machine;
-use crate::member::{form, roll_call, upkeep};
+use crate::member::{address, form, roll_call, upkeep};
 use crate::network::Network;
 use crate::options::Options;
 use crate::read::barrier;
@@ -39,7 +40,7 @@ const MAX_APPEND_ENTRIES: u64 = 1024;
 
 fn check(options: &Options) -> Result<(), StartError> {
     let wrong = |why: &str| Err(StartError::Options(why.to_owned()));
-    if options.name.is_empty() || options.name.len() > 255 {
+    if options.name.is_empty() || options.name.len() > MAX_NAME_BYTES {
         return wrong("the node's name must have 1 to 255 bytes");
     }
     if options.advertise.is_empty() {
@@ -47,6 +48,13 @@ fn check(options: &Options) -> Result<(), StartError> {
     }
     if options.expect == 0 {
         return wrong("expect must be at least 1");
+    }
+    if options.expect > MAX_MEMBERS {
+        return wrong(&format!("expect = {}, but a cluster has at most {MAX_MEMBERS} members", options.expect));
+    }
+    let mut texts = options.peers.iter().flat_map(|p| [&p.name, &p.address]).chain([&options.advertise]);
+    if let Some(long) = texts.find(|text| text.len() > MAX_NAME_BYTES) {
+        return wrong(&format!("{long:?} is too long: a name or an address has at most {MAX_NAME_BYTES} bytes"));
     }
     let mut names: Vec<&str> = options.peers.iter().map(|p| p.name.as_str()).chain([options.name.as_str()]).collect();
     names.sort_unstable();
@@ -230,6 +238,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     fitness::spawn(inner, &running);
     catch_up::spawn(inner, &running);
     roll_call::spawn(inner, &running, wanted_roll_calls);
+    address::spawn(inner, &running);
     upkeep::spawn(inner, &running);
     tracing::info!(name = inner.options.name, id = running.id, "member");
     inner.phase.send_replace(Phase::Running(running));

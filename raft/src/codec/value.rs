@@ -9,9 +9,9 @@ use super::{CodecError, need, sixteen};
 use crate::types::{LeaderId, LogId, Member, Membership, StoredMembership, Vote, make_log_id};
 
 /// Limits a member's name and address, to keep membership entries small.
-const MAX_NAME_BYTES: usize = 255;
-/// Bounds the size of a membership message.
-const MAX_MEMBERS: usize = 256;
+pub(crate) const MAX_NAME_BYTES: usize = 255;
+/// Bounds the size of a membership message. No node could read a larger one from its log.
+pub(crate) const MAX_MEMBERS: usize = 256;
 
 pub(crate) fn log_id_to_wire(id: &LogId) -> wire::LogId {
     wire::LogId { term: id.leader_id.term, leader: id.leader_id.node_id, index: id.index }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use openraft::ChangeMembers;
 use tokio::time::{Duration, Instant};
 
+use crate::codec::{MAX_MEMBERS, MAX_NAME_BYTES};
 use crate::data_dir::plan::MAX_FOUNDERS;
 use crate::metrics::{Metrics, last_contact};
 use crate::state::inner::Inner;
@@ -71,19 +72,25 @@ impl Inner {
     }
 
     async fn admit_now(&self, running: &Running, member: Member, by_admin: bool) -> Result<u64, String> {
+        if member.name.len().max(member.address.len()) > MAX_NAME_BYTES {
+            return Err(format!("a member's name and address may have at most {MAX_NAME_BYTES} bytes each"));
+        }
         let _guard = running.changes.lock().await;
         let metrics = running.metrics();
         let membership = metrics.membership_config.membership();
         let same_name = membership.nodes().find(|(_, m)| m.name == member.name);
         if let Some((&id, known)) = same_name {
             if known.incarnation == member.incarnation {
-                if known.address != member.address {
+                // The node's own idea of its address must not replace one that works.
+                if known.address != member.address && (by_admin || self.find(known, &known.address).await.is_none()) {
                     let nodes = BTreeMap::from([(id, Member { address: member.address, ..known.clone() })]);
                     self.change(running, ChangeMembers::SetNodes(nodes)).await?;
                 }
                 return Ok(id);
             }
             self.may_replace(running, &metrics, id).await?;
+        } else if membership.nodes().count() >= MAX_MEMBERS {
+            return Err(format!("a cluster has at most {MAX_MEMBERS} members; remove one first"));
         } else if !by_admin && !self.options.peers.iter().any(|p| p.name == member.name) {
             return Err(format!(
                 "{:?} is not a member; admit it with: bindery member add {} {}",

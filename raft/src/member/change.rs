@@ -250,19 +250,6 @@ impl Inner {
         }
     }
 
-    /// Returns whether different processes answer as `member` at its old and its new address. Both
-    /// would vote under the same id.
-    async fn runs_twice(&self, before: &str, member: &Member) -> bool {
-        let (before, now) = futures_util::future::join(self.ask(before), self.ask(&member.address)).await;
-        let process = |asked: Result<wire::HelloReply, String>| {
-            asked.ok().filter(|hello| hello.incarnation[..] == member.incarnation).map(|hello| hello.process)
-        };
-        match (process(before), process(now)) {
-            (Some(before), Some(now)) => before != now,
-            _ => false,
-        }
-    }
-
     /// Changes a member's address. The request must carry the member's incarnation.
     pub(super) async fn readdress_here(&self, running: &Running, member: Member) -> Outcome {
         let _guard = running.changes.lock().await;
@@ -273,18 +260,21 @@ impl Inner {
         if known.address == member.address {
             return Outcome::Done(id);
         }
-        if self.runs_twice(&known.address, &member).await {
-            return Outcome::Copied(format!("a copy of its data directory is in use at {}", known.address));
-        }
-        if membership.nodes().any(|(other, m)| *other != id && m.address == member.address) {
-            // Two nodes may have swapped addresses. The other one will then report its own change.
-            let is_there = match self.ask(&member.address).await {
-                Ok(hello) => hello.incarnation[..] == member.incarnation,
-                Err(_) => false,
-            };
-            if !is_there {
-                return Outcome::Refused("that address belongs to another member".into());
+        let is_taken = membership.nodes().any(|(other, m)| *other != id && m.address == member.address);
+        match futures_util::future::join(self.find(known, &known.address), self.find(known, &member.address)).await {
+            // Both processes would vote under the same id.
+            (Some(before), Some(now)) if before.process != now.process => {
+                return Outcome::Copied(format!("a copy of its data directory is in use at {}", known.address));
             }
+            (Some(_), None) => {
+                return Outcome::Refused(format!(
+                    "the leader reaches {} at {}, but not at {}; correct its own address in cluster.peers or grpc.advertise",
+                    known.name, known.address, member.address
+                ));
+            }
+            (None, None) if is_taken => return Outcome::Refused("that address belongs to another member".into()),
+            // If two nodes have swapped addresses, the other one will report its own change.
+            _ => {}
         }
         let nodes = BTreeMap::from([(id, Member { address: member.address, ..known.clone() })]);
         match self.change(running, ChangeMembers::SetNodes(nodes)).await {

@@ -1,9 +1,10 @@
 //! Bootstrap, joining and membership changes.
 //!
-//! Read `hello` and `form` for a blank node, `admit` and `change` for the leader, then `upkeep`
-//! and `silence` for the background work. `survey` collects the state of the other members, and
-//! `floor` evaluates it. `roll_call` counts the voters that are present.
+//! Read `hello` and `form` for a blank node, `admit` and `change` for the leader, then `upkeep`,
+//! `address` and `silence` for the background work. `survey` collects the state of the other
+//! members, and `floor` evaluates it. `roll_call` counts the voters that are present.
 
+pub(crate) mod address;
 mod admit;
 mod change;
 pub(crate) mod floor;

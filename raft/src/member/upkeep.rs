@@ -1,27 +1,23 @@
 //! Background maintenance of the membership.
 //!
 //! The leader completes interrupted changes, promotes learners and logs unreachable members. Every
-//! node reports a change of its own address and detects its own removal.
+//! node detects its own removal.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bindery_proto::raft as wire;
-use bindery_proto::raft::change_reply::Result as Outcome;
 use futures_util::future::join_all;
 use openraft::ChangeMembers;
 use tokio::time::{Duration, Instant};
 
 use super::silence::Silence;
-use crate::codec::member_to_wire;
 use crate::error::StartError;
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
 use crate::state::running::Running;
-use crate::types::{Member, Membership};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A joint membership older than this is considered interrupted.
 const JOINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A learner this close to the end of the log, twice in a row, has caught up.
@@ -29,7 +25,7 @@ const CAUGHT_UP_ENTRIES: u64 = 128;
 /// A member that hears from no leader for this long checks whether it was removed. This is longer
 /// than any election.
 const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct LeaderState {
@@ -69,7 +65,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
                             return inner.end_membership();
                         }
                     }
-                    tokio::time::timeout(CHANGE_TIMEOUT, inner.report_address(&running)).await
+                    Ok(Ok(()))
                 }
             };
             if let Ok(Err(why)) = result {
@@ -88,16 +84,6 @@ impl Inner {
         let led = state.led_since.get_or_insert_with(Instant::now).elapsed();
         state.silence.update(&metrics, running.id, led);
         let membership = metrics.membership_config.membership();
-        if let Some(moved) = self.moved(running.id, membership) {
-            return match self.readdress_here(running, moved).await {
-                Outcome::Done(_) => Ok(()),
-                Outcome::Copied(why) => {
-                    self.fail(why);
-                    Ok(())
-                }
-                Outcome::Refused(why) | Outcome::Unknown(why) | Outcome::NoLeader(why) => Err(why),
-            };
-        }
         let configs = membership.get_joint_config();
         if let [_, goal] = configs.as_slice() {
             let since = *state.joint_since.get_or_insert_with(Instant::now);
@@ -154,38 +140,8 @@ impl Inner {
         self.fail(StartError::Removed { dir: self.options.data_dir.clone() }.to_string());
     }
 
-    fn fail(&self, why: String) {
+    pub(super) fn fail(&self, why: String) {
         tracing::error!("{why}");
         self.phase.send_replace(Phase::Failed(why));
-    }
-
-    /// Returns this node's updated record if the membership has an outdated address for it.
-    fn moved(&self, id: u64, membership: &Membership) -> Option<Member> {
-        let known = membership.get_node(&id).filter(|known| known.address != self.options.advertise)?;
-        Some(Member { address: self.options.advertise.clone(), ..known.clone() })
-    }
-
-    /// Reports a changed address to the leader. The leader may be unable to reach this node, so
-    /// this node asks the others who leads.
-    async fn report_address(&self, running: &Running) -> Result<(), String> {
-        let metrics = running.metrics();
-        let membership = metrics.membership_config.membership();
-        let Some(member) = self.moved(running.id, membership) else { return Ok(()) };
-        let others = membership.nodes().filter(|(id, _)| **id != running.id).map(|(_, other)| &other.address);
-        let asked =
-            join_all(others.chain(self.others().map(|peer| &peer.address)).map(|address| self.ask(address))).await;
-        let mut known = asked.into_iter().flatten().map(|hello| hello.leader_address);
-        let address = known.find(|address| !address.is_empty()).ok_or("no peer knows a leader")?;
-        let leader = self.ask(&address).await?.node_id;
-        let request = wire::ChangeRequest {
-            change: Some(wire::change_request::Change::Readdress(member_to_wire(&member))),
-            timeout_ms: u64::try_from(CHANGE_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
-        };
-        let mut client = self.peer(&address)?;
-        let reply = client.change(running.envelope(leader).wrap(request)).await.map_err(|s| s.message().to_owned())?;
-        if let Some(Outcome::Copied(why)) = reply.into_inner().result {
-            self.fail(why);
-        }
-        Ok(())
     }
 }

@@ -59,7 +59,11 @@ impl Inner {
         }
         if let Some(running) = self.running() {
             reply.leader_address = match running.leader() {
-                Leader::Me => self.options.advertise.clone(),
+                Leader::Me => {
+                    // The configured address may have been refused as unreachable.
+                    let stored = running.metrics().membership_config;
+                    stored.membership().get_node(&running.id).map_or(&self.options.advertise, |own| &own.address).clone()
+                }
                 Leader::Other { address, .. } => address,
                 Leader::Unknown => String::new(),
             };
