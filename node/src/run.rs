@@ -102,6 +102,9 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     }
 
     let fetcher = Arc::new(Fetcher::new(config.name.clone(), config.peers.clone(), network.clone()));
+    if let Some(id) = bindery_raft::stored_cluster_id(&raft) {
+        fetcher.require_cluster(id);
+    }
     let (directory, machine) = tokio::select! {
         opened = open_directory(&config, &raft, &fetcher) => opened?,
         _ = &mut signalled => return stopped_early(&fetcher),

@@ -32,6 +32,14 @@ pub enum StartError {
         /// A description of the damage.
         why: String,
     },
+    /// The state is older than the start of the log.
+    #[error("the store is older than the log, and entries {first} to {last} are in neither; recover another node, or restore a backup")]
+    Gap {
+        /// The first missing index.
+        first: u64,
+        /// The last missing index.
+        last: u64,
+    },
     /// A file operation failed.
     #[error("{path}: {source}", path = path.display())]
     Io {

@@ -43,7 +43,7 @@ mod write;
 pub use blocking::BlockingCalls;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
 pub use cluster::Cluster;
-pub use data_dir::recover::{apply_whole_log, log_origin};
+pub use data_dir::recover::{apply_whole_log, log_origin, stored_cluster_id};
 pub use data_dir::restore::NewCluster;
 pub use error::{BarrierError, ChangeError, ProposeError, StartError};
 pub use files::{LogFile, LogFiles, OsFiles};

@@ -90,8 +90,7 @@ pub async fn replace_store(
     raft: &Options,
     fetcher: Arc<Fetcher>,
 ) -> Result<(), AnyError> {
-    let (cluster_id, purged) = bindery_raft::log_origin(raft, &SystemRandomness).await?;
-    fetcher.require_cluster(cluster_id);
+    let purged = bindery_raft::log_origin(raft, &SystemRandomness).await?;
     let (work, folder) = (config.load_folder(), config.data.join("store"));
     let replace = move || {
         let fetched = Directory::open(Arc::new(OsFiles), &work, options)?;

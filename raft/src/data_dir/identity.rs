@@ -64,6 +64,11 @@ fn read(files: &dyn LogFiles, path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
+/// Returns the stored membership, without creating an identity.
+pub(super) fn peek(files: &dyn LogFiles, directory: &Path) -> Option<Membership> {
+    decode(&read(files, &directory.join(FILE)).ok()??).ok()?.member
+}
+
 /// Returns whether the data directory contains any log files.
 fn has_log(files: &dyn LogFiles, directory: &Path) -> io::Result<bool> {
     match files.list(&directory.join("log")) {

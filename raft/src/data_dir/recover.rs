@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::identity::{IdentityStore, Membership};
+use super::identity::{self, IdentityStore};
 use super::log::open_log;
 use crate::clock::Randomness;
 use crate::codec::hex;
@@ -19,42 +19,53 @@ use crate::options::Options;
 /// The amount of log to read and apply per batch.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Returns the cluster id in hex and the last purged index of a stopped member. A replacement for
-/// its state must come from that cluster and include that index.
+/// Returns the last purged index of a stopped member. A replacement for its state must include it.
 ///
 /// # Errors
 /// Fails if the data directory does not belong to a member, or its log is corrupt.
-pub async fn log_origin(options: &Options, randomness: &dyn Randomness) -> Result<(String, u64), StartError> {
-    let (member, log) = open_member_log(options, randomness)?;
+pub async fn log_origin(options: &Options, randomness: &dyn Randomness) -> Result<u64, StartError> {
+    let log = open_member_log(options, randomness)?;
     let (purged, _) = log.range();
     log.close().await.map_err(|error| StartError::Core(error.to_string()))?;
-    Ok((hex(&member.cluster_id), purged.map_or(0, |purged| purged.index)))
+    Ok(purged.map_or(0, |purged| purged.index))
 }
 
-fn open_member_log(options: &Options, randomness: &dyn Randomness) -> Result<(Membership, LogStore), StartError> {
+/// Returns the cluster id in hex, if the data directory belongs to a member. Changes nothing, and
+/// leaves it to [`crate::Cluster::start`] to report an unreadable identity.
+pub fn stored_cluster_id(options: &Options) -> Option<String> {
+    identity::peek(&*options.files, &options.data_dir).map(|member| hex(&member.cluster_id))
+}
+
+fn open_member_log(options: &Options, randomness: &dyn Randomness) -> Result<LogStore, StartError> {
     let mut identity = IdentityStore::open(options.files.clone(), &options.data_dir, &options.name, randomness)?;
     let Some(member) = identity.get().member else {
         return Err(StartError::Options(
             "this node has never been part of a cluster: there is nothing to recover".into(),
         ));
     };
-    Ok((member, open_log(options, &mut identity, member)?))
+    open_log(options, &mut identity, member)
 }
 
 /// Applies all log entries that `machine` has not applied yet. Returns the first index that the
 /// machine lacked and the last index that it has now.
 ///
 /// # Errors
-/// Fails if the data directory does not belong to a member, its log is corrupt, or the machine
-/// cannot apply an entry.
+/// Fails if the data directory does not belong to a member, its log is corrupt or starts after
+/// the machine's state, or the machine cannot apply an entry.
 pub async fn apply_whole_log(
     options: &Options,
     machine: Arc<dyn Machine>,
     randomness: &dyn Randomness,
 ) -> Result<(u64, Option<u64>), StartError> {
-    let (_, log) = open_member_log(options, randomness)?;
+    let log = open_member_log(options, randomness)?;
     let failed = StartError::Core;
     let first = machine.applied().position.map_or(0, |position| position.index + 1);
+    if let (Some(purged), _) = log.range()
+        && purged.index >= first
+    {
+        log.close().await.map_err(|error| failed(error.to_string()))?;
+        return Err(StartError::Gap { first, last: purged.index });
+    }
     let mut next = first;
     loop {
         let entries = log.read_some(next, u64::MAX, BATCH_BYTES).await.map_err(|error| failed(error.to_string()))?;
