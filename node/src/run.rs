@@ -148,7 +148,7 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     tasks.extend(admin::serve(parts.clone(), cluster.routes(), stopped.clone()).await?);
     let server = Arc::new(Server::new(ServerParts {
         reads: reads.clone(),
-        writes,
+        writes: writes.impatient(),
         passwords,
         activity: activity.clone(),
         connections,

@@ -33,7 +33,9 @@ pub enum StartError {
         why: String,
     },
     /// The state is older than the start of the log.
-    #[error("the store is older than the log, and entries {first} to {last} are in neither; recover another node, or restore a backup")]
+    #[error(
+        "the store is older than the log, and entries {first} to {last} are in neither; recover another node, or restore a backup"
+    )]
     Gap {
         /// The first missing index.
         first: u64,

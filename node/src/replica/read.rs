@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bindery_directory::{Directory, ReadLevel, ReadView};
-use bindery_raft::{BarrierError, ClockStatus, Cluster};
+use bindery_raft::{BarrierError, ClockStatus, Cluster, ProposeError};
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
+use super::write::WRITE_DEADLINE;
 use crate::limits;
 
 /// A view from which a request may be answered.
@@ -62,7 +63,7 @@ impl Reads {
             return Err(BarrierError::Incomplete);
         }
         let confirmed = match level {
-            ReadLevel::Strict => Some(self.newest(limits::STRICT_BARRIER).await?),
+            ReadLevel::Strict => Some(self.strict().await?),
             ReadLevel::Prefer => self.prefer().await?,
             ReadLevel::Local => None,
         };
@@ -81,6 +82,27 @@ impl Reads {
         }
         self.cluster.wait_applied(at_least, Instant::now() + limits::STRICT_BARRIER).await?;
         Ok(Read { view: self.directory.view(), confirmed })
+    }
+
+    /// Returns a confirmed view. Waits for an election, but not for a lost quorum.
+    async fn strict(&self) -> Result<ReadView, BarrierError> {
+        tokio::select! {
+            biased;
+            view = self.newest(limits::STRICT_BARRIER) => view,
+            why = self.cluster.quorum_lost() => Err(BarrierError::NoQuorum { why }),
+        }
+    }
+
+    /// Returns a confirmed view on which a write may be refused. A lagging node gets as long to
+    /// catch up as the write would.
+    pub async fn before_write(&self) -> Result<Read, ProposeError> {
+        let deadline = Instant::now() + WRITE_DEADLINE;
+        loop {
+            match self.read(ReadLevel::Strict, 0).await {
+                Err(BarrierError::Deadline) if Instant::now() < deadline && self.cluster.status().leader.is_some() => {}
+                read => return read.map_err(|error| ProposeError::NotApplied { why: error.to_string() }),
+            }
+        }
     }
 
     /// Fails if the node has not caught up after a restart. An unconfirmed read may lag behind the
@@ -214,7 +236,7 @@ impl Reads {
     }
 
     /// Returns the latest local view without a barrier. That is enough to prepare a write, because
-    /// apply validates it again.
+    /// apply validates it again. A refusal needs [`Reads::before_write`].
     pub fn latest(&self) -> ReadView {
         self.directory.view()
     }

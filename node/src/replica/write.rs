@@ -45,7 +45,11 @@ pub struct Written {
 
 /// Proposes this node's writes. Cheap to clone, and shared by all writers.
 #[derive(Clone)]
-pub struct Writes(Arc<Shared>);
+pub struct Writes {
+    shared: Arc<Shared>,
+    /// See [`Writes::impatient`].
+    is_impatient: bool,
+}
 
 struct Shared {
     cluster: Cluster,
@@ -147,18 +151,41 @@ impl Writes {
         let mut nonce = [0; 16];
         randomness.fill(&mut nonce);
         let (member, opening, session) = (member.to_owned(), tokio::sync::Mutex::new(()), Mutex::default());
-        Writes(Arc::new(Shared { cluster, member, nonce, opening, session, clock_refused: AtomicBool::new(false) }))
+        let shared =
+            Arc::new(Shared { cluster, member, nonce, opening, session, clock_refused: AtomicBool::new(false) });
+        Writes { shared, is_impatient: false }
+    }
+
+    /// Returns a handle whose writes fail early without a quorum, so that a client gets its answer
+    /// before it gives up. Loads and background work are better off waiting.
+    pub fn impatient(&self) -> Writes {
+        Writes { is_impatient: true, ..self.clone() }
+    }
+
+    async fn open(&self, deadline: Instant) -> Result<(), ProposeError> {
+        tokio::select! {
+            biased;
+            opened = self.shared.open(deadline) => opened,
+            why = self.shared.cluster.quorum_lost(), if self.is_impatient => Err(ProposeError::NotApplied { why }),
+        }
+    }
+
+    async fn propose(&self, payload: bytes::Bytes, deadline: Instant) -> Result<Proposed, ProposeError> {
+        match self.is_impatient {
+            true => self.shared.cluster.propose_impatiently(payload, deadline).await,
+            false => self.shared.cluster.propose_repeatable(payload, deadline).await,
+        }
     }
 
     /// Sets whether writes that are refused because of a clock jump fail immediately. Retrying is
     /// pointless while the jump needs an operator.
     pub fn set_clock_refused(&self, refused: bool) {
-        self.0.clock_refused.store(refused, Ordering::Relaxed);
+        self.shared.clock_refused.store(refused, Ordering::Relaxed);
     }
 
     /// Refuses a command that needs disk space while most nodes are low on it.
     pub fn require_free_space(&self, command: &Command) -> Result<(), OpError> {
-        if command.needs_disk_space() && self.0.cluster.is_low_on_space() {
+        if command.needs_disk_space() && self.shared.cluster.is_low_on_space() {
             let why = "the disks of the nodes are almost full: until there is room, only deletions are accepted";
             return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
         }
@@ -185,14 +212,14 @@ impl Writes {
     ) -> Result<(Reply, u64), ProposeError> {
         let (length, give_up) = (unnumbered.len(), deadline.min(Instant::now() + WRITE_WAIT));
         loop {
-            let Some(ticket) = self.0.ticket() else {
-                self.0.open(deadline).await?;
+            let Some(ticket) = self.shared.ticket() else {
+                self.open(deadline).await?;
                 continue;
             };
             let payload = ticket.once.number(unnumbered);
             let mut is_applied = false;
             let Proposed { position, reply, repeated } = loop {
-                let proposed = match self.0.cluster.propose_repeatable(payload.clone(), deadline).await {
+                let proposed = match self.propose(payload.clone(), deadline).await {
                     Err(ProposeError::NotApplied { why }) if is_applied => return Err(ProposeError::Unknown { why }),
                     proposed => proposed?,
                 };
@@ -212,8 +239,8 @@ impl Writes {
             match kind {
                 // An earlier attempt may have been applied, and its reply since discarded.
                 OpErrorKind::SessionGone if repeated => return Err(ProposeError::Unknown { why }),
-                OpErrorKind::SessionGone => self.0.session.lock().close(ticket.once.session),
-                OpErrorKind::ClockAhead if self.0.clock_refused.load(Ordering::Relaxed) => {
+                OpErrorKind::SessionGone => self.shared.session.lock().close(ticket.once.session),
+                OpErrorKind::ClockAhead if self.shared.clock_refused.load(Ordering::Relaxed) => {
                     return Err(ProposeError::NotApplied { why });
                 }
                 // Retry, because the leader accepts the jump if the other clocks agree.

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use bindery_ctl::resolve;
-use bindery_raft::{CONNECT_TIMEOUT, Cluster, ConnectError, Network, Peer, endpoint};
+use bindery_raft::{BULK_PING_TIMEOUT, CONNECT_TIMEOUT, Cluster, ConnectError, Network, Peer, endpoint};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
-use tonic::transport::{Channel, Uri};
+use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::cluster::ClusterTls;
 use super::local_user;
@@ -107,13 +107,11 @@ impl NodeNetwork {
     pub fn learn_members_from(&self, cluster: Cluster) {
         assert!(self.names.cluster.set(cluster).is_ok(), "a node is part of one cluster");
     }
-}
 
-impl Network for NodeNetwork {
-    fn connect(&self, address: &str) -> Result<Channel, ConnectError> {
+    fn channel(&self, endpoint: Endpoint, address: &str) -> Channel {
         let (endpoint, network, address) =
-            (endpoint("http", address)?.connect_timeout(2 * CONNECT_TIMEOUT), self.clone(), address.to_owned());
-        Ok(match self.protection.clone() {
+            (endpoint.connect_timeout(2 * CONNECT_TIMEOUT), self.clone(), address.to_owned());
+        match self.protection.clone() {
             // The connector handles TLS, so that each reconnect uses the current certificate.
             Protection::Tls(tls) => endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
                 with_connect_timeout(network.clone().dial_tls(tls.clone(), address.clone()))
@@ -121,7 +119,17 @@ impl Network for NodeNetwork {
             _ => endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
                 with_connect_timeout(network.clone().dial_clear(address.clone()))
             })),
-        })
+        }
+    }
+}
+
+impl Network for NodeNetwork {
+    fn connect(&self, address: &str) -> Result<Channel, ConnectError> {
+        Ok(self.channel(endpoint("http", address)?, address))
+    }
+
+    fn connect_for_bulk(&self, address: &str) -> Result<Channel, ConnectError> {
+        Ok(self.channel(endpoint("http", address)?.keep_alive_timeout(BULK_PING_TIMEOUT), address))
     }
 }
 

@@ -41,7 +41,10 @@ impl Channels {
         if open.len() >= MAX_CHANNELS {
             open.clear();
         }
-        let channel = match purpose { Purpose::Snapshot => self.network.connect_for_bulk(address)?, _ => self.network.connect(address)? };
+        let channel = match purpose {
+            Purpose::Snapshot => self.network.connect_for_bulk(address)?,
+            _ => self.network.connect(address)?,
+        };
         open.insert((address.to_owned(), purpose), channel.clone());
         Ok(channel)
     }

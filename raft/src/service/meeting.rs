@@ -62,7 +62,11 @@ impl Inner {
                 Leader::Me => {
                     // The configured address may have been refused as unreachable.
                     let stored = running.metrics().membership_config;
-                    stored.membership().get_node(&running.id).map_or(&self.options.advertise, |own| &own.address).clone()
+                    stored
+                        .membership()
+                        .get_node(&running.id)
+                        .map_or(&self.options.advertise, |own| &own.address)
+                        .clone()
                 }
                 Leader::Other { address, .. } => address,
                 Leader::Unknown => String::new(),

@@ -127,7 +127,9 @@ async fn abandon_laggards(running: &Running, laggards: &Laggards, upto: u64) {
     let behind: BTreeSet<u64> =
         progress.filter(|(_, matched)| matched.is_none_or(|at| at.index < upto)).map(|(id, _)| id).collect();
     for name in behind.iter().filter_map(|id| running.member_name(*id)) {
-        tracing::warn!("{name} is too far behind and needs a snapshot; check its disk and network, or raise raft.retain_log");
+        tracing::warn!(
+            "{name} is too far behind and needs a snapshot; check its disk and network, or raise raft.retain_log"
+        );
     }
     laggards.abandon(behind);
 }

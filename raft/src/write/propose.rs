@@ -23,7 +23,13 @@ pub(super) const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Inner {
     /// See [`crate::Cluster::propose`] and [`crate::Cluster::propose_repeatable`].
-    pub async fn propose(&self, payload: Bytes, repeatable: bool, without_quorum: WithoutQuorum, deadline: Instant) -> Result<Proposed, ProposeError> {
+    pub async fn propose(
+        &self,
+        payload: Bytes,
+        repeatable: bool,
+        without_quorum: WithoutQuorum,
+        deadline: Instant,
+    ) -> Result<Proposed, ProposeError> {
         if payload.len() > MAX_COMMAND_BYTES {
             return Err(ProposeError::NotApplied { why: format!("a command of {} bytes is too large", payload.len()) });
         }
@@ -52,7 +58,11 @@ impl Inner {
             };
             if self.running().is_some_and(|running| is_cut_off(&running)) {
                 let why = NO_QUORUM.to_owned();
-                return Err(if lost.is_some() { ProposeError::Unknown { why } } else { ProposeError::NotApplied { why } });
+                return Err(if lost.is_some() {
+                    ProposeError::Unknown { why }
+                } else {
+                    ProposeError::NotApplied { why }
+                });
             }
             let ended = matches!(*self.phase.borrow(), Phase::Failed(_) | Phase::Stopped);
             let until = if lost.is_some() { deadline } else { give_up };
@@ -68,7 +78,14 @@ impl Inner {
 
     /// Makes one attempt at the current leader. Succeeds only after this node has applied the
     /// command, so that a client can read its own writes here.
-    async fn attempt(&self, running: &Running, payload: Bytes, repeatable: bool, is_cut_off: &mut impl FnMut(&Running) -> bool, deadline: Instant) -> Attempt {
+    async fn attempt(
+        &self,
+        running: &Running,
+        payload: Bytes,
+        repeatable: bool,
+        is_cut_off: &mut impl FnMut(&Running) -> bool,
+        deadline: Instant,
+    ) -> Attempt {
         // A command sent to a silent leader would only turn "not applied" into "outcome unknown".
         if running.leader_silent.load(Ordering::Relaxed) {
             // The flag may be older than the latest election.
