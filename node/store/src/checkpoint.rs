@@ -44,6 +44,7 @@ pub fn checkpoint(shared: &Shared) -> Result<CheckpointInfo, StoreError> {
     let next = Meta {
         number: newest.number + 1,
         generation: version.generation,
+        opens: 0,
         blocks: words.len() as u64 * 64,
         roots: Some(roots.0),
         trees: version.roots.len() as u32,

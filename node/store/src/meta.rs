@@ -11,6 +11,7 @@ use crate::layout::{
 const META_MAGIC: &[u8; 8] = b"BINDERY\x01";
 const BITMAP_MAGIC: &[u8; 8] = b"BINDMAP\x01";
 const FORMAT_VERSION: u32 = 2;
+const OPENS_AT: usize = 30;
 const POINTER_AT: usize = 56;
 const TREES_AT: usize = 68;
 const LABEL_AT: usize = 72;
@@ -22,6 +23,9 @@ pub struct Meta {
     pub number: u64,
     /// Generation of the checkpointed version.
     pub generation: u64,
+    /// How often the store was opened at this checkpoint. It wraps, so that a node that crashes in
+    /// a loop cannot use up the generations.
+    pub opens: u8,
     /// File length in blocks.
     pub blocks: u64,
     /// The roots page. It is `None` only in the initial checkpoint of a new store.
@@ -39,6 +43,7 @@ impl Meta {
         bytes[16..24].copy_from_slice(META_MAGIC);
         put_u32(&mut bytes, 24, FORMAT_VERSION);
         put_u16(&mut bytes, 28, self.label.len() as u16);
+        bytes[OPENS_AT] = self.opens;
         put_u64(&mut bytes, 32, self.number);
         put_u64(&mut bytes, 40, self.generation);
         put_u64(&mut bytes, 48, self.blocks);
@@ -70,6 +75,7 @@ impl Meta {
         let meta = Meta {
             number: get_u64(bytes, 32),
             generation: get_u64(bytes, 40),
+            opens: bytes[OPENS_AT],
             blocks: get_u64(bytes, 48),
             roots: if pointer.iter().all(|byte| *byte == 0) { None } else { Some(PagePtr::decode(pointer, slot)?) },
             trees,
@@ -135,7 +141,7 @@ mod tests {
 
     fn meta() -> Meta {
         let roots = Some(PagePtr { block: 8, order: 3, generation: 77 });
-        Meta { number: 5, generation: 77, blocks: 512, roots, trees: 3, label: vec![7; MAX_LABEL_BYTES] }
+        Meta { number: 5, generation: 77, opens: 3, blocks: 512, roots, trees: 3, label: vec![7; MAX_LABEL_BYTES] }
     }
 
     #[test]

@@ -35,9 +35,13 @@ pub fn open(files: &dyn FileSystem, path: &Path, options: &StoreOptions) -> Resu
     }
     let file = Arc::new(StoreFile::new(files.open_pages(path).map_err(io("open"))?));
     let cache = Arc::new(Cache::new(options.arena_bytes, options.allocator, Arc::clone(&file))?);
-    let found = recover(&file, &cache)?;
+    let mut found = recover(&file, &cache)?;
+    // Each earlier process that started from this checkpoint may have left pages behind.
+    let skipped = (u64::from(found.newest.opens) + 1) * SKIPPED_GENERATIONS;
+    found.newest.opens = found.newest.opens.wrapping_add(1);
     // After a failed sync, the meta block may exist only in the OS page cache, marked clean. Write
-    // it again, because the next checkpoint relies on it being on disk.
+    // it again, because the next checkpoint relies on it being on disk. Only its first sector
+    // changes, so a torn write leaves it valid.
     file.write((found.newest.number & 1) * BLOCK_BYTES as u64, &found.newest.encode())?;
     file.sync()?;
 
@@ -78,7 +82,7 @@ pub fn open(files: &dyn FileSystem, path: &Path, options: &StoreOptions) -> Resu
         writer: WriterLock::default(),
         checkpoint: Mutex::new(Durable { metas }),
         labels: Mutex::new(labels),
-        last_generation: AtomicU64::new(found.highest_generation + SKIPPED_GENERATIONS),
+        last_generation: AtomicU64::new(found.highest_generation + skipped),
         released,
     })
 }
@@ -95,7 +99,7 @@ fn create(files: &dyn FileSystem, path: &Path) -> Result<(), StoreError> {
     };
     let mut map = SpaceMap::default();
     map.extend(1);
-    let meta = Meta { number: 0, generation: 0, blocks: CHUNK_BLOCKS, roots: None, trees: 0, label: Vec::new() };
+    let meta = Meta { number: 0, generation: 0, opens: 0, blocks: CHUNK_BLOCKS, roots: None, trees: 0, label: Vec::new() };
     let file = StoreFile::new(files.open(&temporary, true).map_err(io("create"))?);
     // Discard the leftovers of an earlier attempt.
     file.set_len(0)?;

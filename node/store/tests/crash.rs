@@ -312,6 +312,29 @@ fn a_lost_write_is_found_when_read() {
 }
 
 #[test]
+fn a_lost_write_does_not_revive_a_page_of_a_process_that_took_no_checkpoint() {
+    let (files, path) = (FaultyFiles::default(), Path::new(PATH));
+    let open = || Store::open(Arc::new(files.clone()), path, options()).unwrap();
+    // The records exceed the arena, so their pages reach the file without a checkpoint.
+    let filled_with = |byte: u8| {
+        let store = open();
+        let mut txn = store.begin();
+        for key in 0..2000u64 {
+            txn.put(TREE, &key.to_be_bytes(), &[byte; 500]).unwrap();
+        }
+        txn.commit(&[byte]).unwrap();
+        store
+    };
+    drop(filled_with(1));
+    let abandoned = files.bytes(path);
+    filled_with(2).checkpoint().unwrap();
+    let lost = 64 * 4096..68 * 4096;
+    assert!(abandoned[lost.clone()].windows(500).any(|value| value == [1; 500]));
+    files.restore(path, lost.start, &abandoned[lost]);
+    assert!(matches!(open().verify(), Err(StoreError::Corrupt { what: "generation", .. })));
+}
+
+#[test]
 fn a_full_disk_fails_the_transaction_and_not_the_store() {
     let files = FaultyFiles::default();
     let store = Store::open(Arc::new(files.clone()), Path::new(PATH), options()).unwrap();
