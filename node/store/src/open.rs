@@ -99,7 +99,8 @@ fn create(files: &dyn FileSystem, path: &Path) -> Result<(), StoreError> {
     };
     let mut map = SpaceMap::default();
     map.extend(1);
-    let meta = Meta { number: 0, generation: 0, opens: 0, blocks: CHUNK_BLOCKS, roots: None, trees: 0, label: Vec::new() };
+    let meta =
+        Meta { number: 0, generation: 0, opens: 0, blocks: CHUNK_BLOCKS, roots: None, trees: 0, label: Vec::new() };
     let file = StoreFile::new(files.open(&temporary, true).map_err(io("create"))?);
     // Discard the leftovers of an earlier attempt.
     file.set_len(0)?;

@@ -11,7 +11,7 @@ use bindery_directory::op::bootstrap::{self, BootstrapRequest};
 use bindery_directory::op::configure;
 use bindery_directory::op::delete::{self, DeleteRequest};
 use bindery_directory::op::modify::{self, ModifyRequest};
-use bindery_directory::{Directory, Identity, OpError, ReadView};
+use bindery_directory::{Directory, Identity, OpError, OpErrorKind, ReadView};
 use bindery_model::filter::Filter;
 use bindery_model::schema::Schema;
 use bindery_raft::{Cluster, ProposeError, Role};
@@ -69,7 +69,7 @@ impl Client {
             if view.settings().is_bootstrapped() && view.locate(SUFFIX, &Identity::Admin).is_ok() {
                 return;
             }
-            if self.cluster.status().role != Role::Leader {
+            if self.cluster.status().role != Role::Leader || self.directory.damage().is_some() {
                 continue;
             }
             let level = self.directory.feature_level() + 1;
@@ -127,6 +127,9 @@ impl Client {
         let unnumbered = match command(view, dn, action, id, rng).and_then(|command| command.to_unnumbered()) {
             Ok(unnumbered) => unnumbered,
             Err(_) if self.node.disk.lock().has_failed() => return Outcome::NotApplied,
+            Err(error) if is_unreadable(&error) && self.node.rotten.load(Ordering::Relaxed) => {
+                return Outcome::NotApplied;
+            }
             Err(error) => panic!("{dn} {action:?}: {error}"),
         };
         let marked = [&unnumbered[..], &mark(id)].concat();
@@ -181,8 +184,9 @@ impl Client {
 
     fn look(&self, dn: &str, floor: u64, view: &ReadView, confirmed: bool) {
         let read = look(&self.node, view, dn, floor);
-        // Reads from a failed disk return errors, which are not violations.
-        if !self.node.disk.lock().has_failed() {
+        // Reads from a failed disk or a damaged page return errors, which are not violations.
+        let met_damage = read.failed && self.node.rotten.load(Ordering::Relaxed);
+        if !met_damage && !self.node.disk.lock().has_failed() {
             self.node.history.read(&read, confirmed);
         }
     }
@@ -200,15 +204,24 @@ impl Client {
 pub fn look(node: &SimNode, view: &ReadView, dn: &str, floor: u64) -> Read {
     let index = view.applied_index();
     let expected = node.history.state(dn, index);
-    let found = view.locate(dn, &Identity::Admin).is_ok();
-    let has = |name: &str, value: String| view.compare(dn, name, value.as_bytes(), &Identity::Admin) == Ok(true);
+    let located = view.locate(dn, &Identity::Admin);
+    let (found, mut failed) = (located.is_ok(), located.as_ref().is_err_and(is_unreadable));
+    let mut has = |name: &str, value: String| {
+        let compared = view.compare(dn, name, value.as_bytes(), &Identity::Admin);
+        failed |= compared.as_ref().is_err_and(is_unreadable);
+        compared == Ok(true)
+    };
     let agrees = match expected {
         Some(present) => {
             found && has("description", present.last.to_string()) && has("uidNumber", present.count.to_string())
         }
         None => !found,
     };
-    Read { node: node.number, dn: dn.to_owned(), floor, index, expected, found, agrees }
+    Read { node: node.number, dn: dn.to_owned(), floor, index, expected, found, agrees, failed }
+}
+
+fn is_unreadable(error: &OpError) -> bool {
+    error.kind == OpErrorKind::Internal
 }
 
 fn founding() -> Result<Command, OpError> {

@@ -1,6 +1,7 @@
 //! Advances simulated time, injects and heals faults, and checks the final state.
 
 mod disks;
+mod links;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -29,8 +30,8 @@ const CUT_OFF: u64 = 4;
 const LATE_ANSWERS: u64 = 5;
 /// The fault that leaves a stale node and the nodes that missed its last writes as a majority.
 const OUTVOTE: u64 = 16;
-/// The number of fault kinds. Those from [`OUTVOTE`] on replace disks with stale or restored ones.
-const FAULT_KINDS: u64 = 20;
+/// The number of fault kinds. Runs with a flaw use only those below [`OUTVOTE`].
+const FAULT_KINDS: u64 = 24;
 /// After this long without a response, a leader has timed out and sent a new request.
 const LEADER_RETRY_US: u64 = 2000 * MS;
 /// A cluster without faults must respond and converge within this time. It allows for two
@@ -107,6 +108,10 @@ impl Driver {
                     applied_index: AtomicU64::new(0),
                     owed_index: AtomicU64::new(0),
                     restored: AtomicBool::new(false),
+                    rotten: AtomicBool::new(false),
+                    intact: AtomicBool::new(true),
+                    repairs: AtomicU64::new(0),
+                    lookups_hang_until_us: AtomicU64::new(0),
                     boots: AtomicU64::new(0),
                     ahead_us: AtomicI64::new(rng.below(CLOCK_ERROR_US) as i64),
                     doomed: Arc::new(AtomicBool::new(false)),
@@ -148,6 +153,7 @@ impl Driver {
     /// Injects the planned faults, heals the cluster and checks its state.
     pub fn run(mut self) -> Result<Outcome, Failure> {
         let result = self.live();
+        self.replaced.repaired = self.nodes.iter().map(|node| node.repairs.load(Ordering::Relaxed)).sum();
         let trace = self.history.trace();
         let (acknowledged, unknown) = self.history.counts();
         match result {
@@ -375,6 +381,11 @@ impl Driver {
                 self.wiped = true;
                 self.restore(n, length);
             }
+            20 => self.slow_lookups(n, 2 * length),
+            21 => self.half_open(n),
+            22 => self.throttle_follower(n, 2 * length),
+            // A node that is alone in its cluster has no source for a repair.
+            23 if !others.is_empty() && !self.nodes[n].restored.load(Ordering::Relaxed) => self.flip_bits(n, length),
             _ => {
                 self.history.note(n, format_args!("has bad connections"));
                 let (least, most) = self.latency_us;
@@ -443,6 +454,7 @@ impl Driver {
         let (before, _) = self.history.counts();
         self.wait("writes are acknowledged again", |d| d.history.counts().0 >= before + 10)?;
         self.writing(false);
+        self.wait("all stores are repaired", |d| d.nodes.iter().all(|n| n.intact.load(Ordering::Relaxed)))?;
         self.wait("all writes are answered", |d| d.nodes.iter().all(|n| n.unanswered.load(Ordering::Relaxed) == 0))?;
         self.wait("all nodes have applied the same", |d| {
             let applied: Vec<Option<u64>> =

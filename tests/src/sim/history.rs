@@ -90,6 +90,8 @@ pub struct Read {
     pub found: bool,
     /// Whether the entry matched `expected`.
     pub agrees: bool,
+    /// Whether the directory reported that it could not read its store.
+    pub failed: bool,
 }
 
 /// An event for the properties to check.
@@ -176,6 +178,7 @@ impl Past {
 
 struct State {
     past: Past,
+    committed: Vec<Committed>,
     properties: Vec<Box<dyn Property>>,
     trace: Vec<String>,
     problems: Vec<String>,
@@ -231,6 +234,7 @@ impl History {
     pub fn new(net: Net, names: Vec<String>) -> History {
         let state = State {
             past: Past::default(),
+            committed: Vec::new(),
             properties: property::all(names.len()),
             trace: Vec::new(),
             problems: Vec::new(),
@@ -287,15 +291,26 @@ impl History {
         let logged = Logged { position: entry.position, body, reply: short(reply) };
         self.note(node, format_args!("applied {} {body:016x} {:016x}", entry.position, logged.reply));
         let (first, operation) = {
-            let past = &mut self.state.lock().past;
+            let State { past, committed, .. } = &mut *self.state.lock();
             let first = !past.log.contains_key(&entry.position.index);
             if first {
                 let done = id.is_some() && Reply::from_bytes(reply).into_result().is_ok();
                 past.first_applied(&logged, id, done);
+                committed.push(entry.clone());
             }
             (first, id.map(|id| past.operation(id).clone()))
         };
         self.see(&Event::Applied { node, entry: &logged, first, operation: operation.as_ref() });
+    }
+
+    /// Returns the entries that any node has applied, in log order.
+    pub fn committed(&self) -> Vec<Committed> {
+        self.state.lock().committed.clone()
+    }
+
+    /// Returns whether any node has applied `entry`.
+    pub fn has(&self, entry: &Committed) -> bool {
+        self.state.lock().past.log.get(&entry.position.index).is_some_and(|known| known.position == entry.position)
     }
 
     /// Records a node's role and term if they have changed.

@@ -99,6 +99,8 @@ pub struct Replaced {
     pub emptied: u64,
     /// Restored from a backup.
     pub restored: u64,
+    /// Fetched again after a bit had flipped.
+    pub repaired: u64,
 }
 
 /// The number of trace lines in a failure message.

@@ -28,6 +28,10 @@ struct Link {
     most_us: u64,
     /// Packet loss per thousand.
     lost: u64,
+    /// Until this time, each byte occupies the link for `byte_us`.
+    throttled_until_us: u64,
+    byte_us: u64,
+    busy_until_us: u64,
 }
 
 enum Piece {
@@ -59,6 +63,8 @@ struct Connection {
     gone: [bool; 2],
     /// One host lost power. Its peer finds out only when that host reboots.
     orphan: bool,
+    /// No packet arrives any more, and neither end is told.
+    silent: bool,
 }
 
 #[derive(Default)]
@@ -88,7 +94,7 @@ pub struct Net {
 impl Net {
     /// Creates a network with a latency between `least_us` and `most_us`.
     pub fn new(hosts: usize, seed: u64, least_us: u64, most_us: u64) -> Net {
-        let link = Link { cut: false, least_us, most_us, lost: 0 };
+        let link = Link { cut: false, least_us, most_us, lost: 0, throttled_until_us: 0, byte_us: 0, busy_until_us: 0 };
         let state = State {
             now_us: 0,
             rng: Rng::new(seed),
@@ -143,6 +149,19 @@ impl Net {
         }
     }
 
+    /// Leaves all present connections of a host half-open for good. New connections work.
+    pub fn silence(&self, host: usize) {
+        for connection in self.state.lock().connections.values_mut() {
+            connection.silent |= connection.hosts.contains(&host);
+        }
+    }
+
+    /// Limits the rate of a link, which its connections share, until `until_us`.
+    pub fn throttle(&self, from: usize, to: usize, bytes_per_second: u64, until_us: u64) {
+        let link = &mut self.state.lock().links[from][to];
+        (link.byte_us, link.throttled_until_us) = (1_000_000 / bytes_per_second, until_us);
+    }
+
     /// Takes a host down. With `silent`, as in a power failure, its peers get no reset until it
     /// reboots.
     pub fn crash(&self, host: usize, silent: bool) {
@@ -188,6 +207,7 @@ impl Net {
                 to: [Pipe::default(), Pipe::default()],
                 gone: [false, false],
                 orphan: false,
+                silent: false,
             };
             state.connections.insert(id, connection);
             state.send(id, LISTENER, Piece::Knock);
@@ -257,8 +277,15 @@ impl State {
     /// Queues a packet for one end of a connection.
     fn send(&mut self, id: u64, end: usize, piece: Piece) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let link = self.links[connection.hosts[1 - end]][connection.hosts[end]];
+        let link = &mut self.links[connection.hosts[1 - end]][connection.hosts[end]];
         let mut takes_us = link.least_us + self.rng.below(link.most_us - link.least_us + 1);
+        if let Piece::Bytes(bytes) = &piece
+            && self.now_us < link.throttled_until_us
+        {
+            let sent_us = link.busy_until_us.max(self.now_us) + bytes.len() as u64 * link.byte_us;
+            link.busy_until_us = sent_us.min(link.throttled_until_us);
+            takes_us += link.busy_until_us - self.now_us;
+        }
         let mut again_us = RETRANSMIT_US;
         while link.lost > 0 && self.rng.below(1000) < link.lost {
             takes_us += again_us;
@@ -295,7 +322,7 @@ impl State {
     fn deliver(&mut self, id: u64, end: usize) {
         while let Some(connection) = self.connections.get_mut(&id) {
             let hosts = connection.hosts;
-            if self.links[hosts[1 - end]][hosts[end]].cut {
+            if connection.silent || self.links[hosts[1 - end]][hosts[end]].cut {
                 return;
             }
             let pipe = &mut connection.to[end];

@@ -4,6 +4,7 @@
 #[allow(dead_code)] // Only the product reads its metrics.
 #[path = "../../../node/src/replica/machine.rs"]
 mod machine;
+mod repair;
 #[allow(dead_code)] // clients here mark their commands
 #[path = "../../../node/src/replica/write.rs"]
 pub mod write;
@@ -37,7 +38,7 @@ use write::Writes;
 /// The folder of the Raft log and the node's identity on the simulated disk.
 const CONSENSUS_FOLDER: &str = "/raft";
 /// The folder of the store on the simulated disk.
-const STORE_FOLDER: &str = "/directory";
+pub const STORE_FOLDER: &str = "/directory";
 /// The gRPC port, which the simulated network ignores.
 const PORT: u16 = 7000;
 /// The number of writing clients per node.
@@ -68,6 +69,14 @@ pub struct SimNode {
     pub owed_index: AtomicU64,
     /// Whether the disk holds a restored backup, and therefore belongs to another cluster.
     pub restored: AtomicBool,
+    /// Whether a bit has ever flipped in its store. An old copy of the disk may bring that back.
+    pub rotten: AtomicBool,
+    /// Whether the running node is known to have no damaged page.
+    pub intact: AtomicBool,
+    /// How often it has fetched a new store.
+    pub repairs: AtomicU64,
+    /// The node's name server answers no lookup before this time.
+    pub lookups_hang_until_us: AtomicU64,
     /// The number of starts so far.
     pub boots: AtomicU64,
     /// The offset of the wall clock.
@@ -120,7 +129,7 @@ impl Drop for Unanswered<'_> {
 /// Wraps the real state machine and reports its calls to the history.
 struct Watched {
     node: Arc<SimNode>,
-    machine: DirectoryMachine,
+    machine: Arc<DirectoryMachine>,
 }
 
 struct WatchedSink {
@@ -144,7 +153,12 @@ impl Machine for Watched {
             return Ok(replies);
         }
         for (entry, reply) in entries.iter().zip(&replies) {
-            self.node.history.applied(self.node.number, entry, reply);
+            if reply.is_empty() && self.node.repairs.load(Ordering::Relaxed) > 0 && self.node.history.has(entry) {
+                // A fetched copy already contained the entry.
+                self.node.history.see(&Event::Installed { node: self.node.number, index: entry.position.index });
+            } else {
+                self.node.history.applied(self.node.number, entry, reply);
+            }
             self.node.applied_index.fetch_max(entry.position.index, Ordering::Relaxed);
         }
         Ok(replies)
@@ -203,6 +217,10 @@ impl Network for SimNetwork {
         let connector = tower::service_fn(move |uri: Uri| {
             let node = node.clone();
             async move {
+                let until_us = node.lookups_hang_until_us.load(Ordering::Relaxed);
+                if let wait_us @ 1.. = until_us.saturating_sub(node.net.now_us()) {
+                    tokio::time::sleep(Duration::from_micros(wait_us)).await;
+                }
                 let to = node.names.iter().position(|name| Some(name.as_str()) == uri.host());
                 let to = to.ok_or(std::io::ErrorKind::NotFound)?;
                 node.net.connect(node.number, to).await.map(TokioIo::new)
@@ -299,9 +317,9 @@ pub fn restored_disk(node: &SimNode, source: &Directory, seed: u64) -> Result<Fa
     Ok(disk)
 }
 
-fn open_directory(disk: &FaultyFiles) -> Result<Directory, bindery_directory::DirectoryError> {
+fn open_directory(disk: &FaultyFiles, folder: &str) -> Result<Directory, bindery_directory::DirectoryError> {
     let options = DirectoryOptions { store: store_options(), ..DirectoryOptions::default() };
-    Directory::open(Arc::new(disk.clone()), Path::new(STORE_FOLDER), options)
+    Directory::open(Arc::new(disk.clone()), Path::new(folder), options)
 }
 
 /// Runs a node until it fails or the driver kills it.
@@ -321,22 +339,14 @@ pub async fn run(node: Arc<SimNode>) {
     node.doomed.store(true, Ordering::Relaxed);
 }
 
-/// Simulated clients never bulk load, so no node ever needs to fetch a missed load.
-struct NoBulkLoads;
-
-impl machine::Fetch for NoBulkLoads {
-    fn fetch(&self, _: &Directory, contains: u64, _: &[Peer]) -> Result<(), MachineError> {
-        Err(MachineError::new(format!("a bulk load before {contains} in a cluster without any")))
-    }
-}
-
 async fn live(
     node: &Arc<SimNode>,
     disk: &FaultyFiles,
     boot: u64,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let directory = open_directory(disk)?;
-    let machine = DirectoryMachine::new(directory.clone(), Arc::new(NoBulkLoads))?;
+    let (directory, machine) = repair::open(node, disk)?;
+    let (machine, rotten) = (Arc::new(machine), node.rotten.load(Ordering::Relaxed));
+    node.intact.store(!rotten, Ordering::Relaxed);
     *node.directory.lock() = Some(directory.clone());
     let mut rng = Rng::new(node.seed.wrapping_mul(0x9e37_79b9).wrapping_add(boot));
     if let Some(files) = node.flaw.unsynced_files() {
@@ -345,13 +355,16 @@ async fn live(
     let randomness = Arc::new(SimRandomness(Mutex::new(Rng::new(rng.next()))));
     let cluster = Cluster::start(
         options(node, disk, rng.next()),
-        Arc::new(Watched { node: node.clone(), machine }),
+        Arc::new(Watched { node: node.clone(), machine: machine.clone() }),
         Arc::new(SimNetwork(node.clone())),
         Arc::new(SimClock(node.clone())),
         randomness.clone(),
     )
     .await?;
     *node.cluster.lock() = Some(cluster.clone());
+    if rotten {
+        tokio::spawn(repair::run(node.clone(), directory.clone(), machine));
+    }
     let writes = Writes::new(cluster.clone(), node.name(), &*randomness);
     if !node.restored.load(Ordering::Relaxed) {
         Client { node: node.clone(), cluster: cluster.clone(), writes, directory, seed: rng.next() }.start(WRITERS);

@@ -1,9 +1,11 @@
 //! Faults that replace a node's data directory with an older copy, an empty disk or a restored
-//! backup.
+//! backup, or that damage its store.
 
+use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use bindery_raft::{DiskHistory, Role};
+use bindery_store::BLOCK_BYTES;
 
 use super::{Driver, Later, MS};
 use crate::faulty_file::FaultyFiles;
@@ -92,12 +94,30 @@ impl Driver {
         let Some(source) = source else { return };
         match node::restored_disk(&node, &source, self.rng.next()) {
             Ok(disk) => self.replace_disk(n, disk, 100 * MS, "a restored backup"),
-            Err(_) if node.disk.lock().has_failed() => return,
+            Err(_) if node.disk.lock().has_failed() || source.damage().is_some() => return,
             Err(error) => return self.history.problem(format!("a backup cannot be restored: {error}")),
         }
         self.replaced.restored += 1;
         node.restored.store(true, Ordering::Relaxed);
         self.later.push((self.now_us + 2 * length_us, Later::Blank(n)));
+    }
+
+    /// Restarts a node with a flipped bit in some pages of its store.
+    pub(super) fn flip_bits(&mut self, n: usize, down_us: u64) {
+        self.crash(n, down_us);
+        let (disk, path) =
+            (self.nodes[n].disk.lock().crash(self.rng.next()), Path::new(node::STORE_FOLDER).join("store"));
+        let Some((_, bytes)) = disk.contents().into_iter().find(|(name, _)| *name == path) else { return };
+        self.history.note(n, format_args!("has flipped bits"));
+        self.nodes[n].rotten.store(true, Ordering::Relaxed);
+        // Most written blocks are free again, so a single flip would rarely matter.
+        for (block, content) in bytes.chunks(BLOCK_BYTES).enumerate() {
+            if self.rng.below(20) == 0 && content.iter().any(|byte| *byte != 0) {
+                let at = block * BLOCK_BYTES + self.rng.below(content.len() as u64) as usize;
+                disk.corrupt(&path, at, 1 << self.rng.below(8));
+            }
+        }
+        *self.nodes[n].disk.lock() = disk;
     }
 
     fn replace_disk(&mut self, n: usize, disk: FaultyFiles, down_us: u64, what: &str) {
