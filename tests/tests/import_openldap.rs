@@ -164,7 +164,7 @@ fn an_unreadable_configuration_changes_nothing() {
     refused("people.ldif", &out, "entries are for \"bindery load\"");
     refused("empty", &out, "neither cn=config.ldif nor slapd.conf");
     refused("missing", &out, "No such file");
-    refused("noise", &out, "no text");
+    refused("noise", &out, "plain text");
     refused("huge", &out, "no configuration");
     assert!(!out.exists());
     refused("good.conf", &folder.join("there"), "name another folder with --out");

@@ -60,6 +60,7 @@ pub use search::plan;
 pub use search::request::{Check, Flow, PlanMemo, SearchOutcome, SearchRequest, SearchSummary};
 pub use search::root_dse::ServerAttributes;
 pub use search::selection::Selection;
+pub use search::virtuals::Virtuals;
 pub use search::walk::{Walk, WalkedEntry};
 pub use settings::{
     ACCESS_RULES, CONFORMANCE_LEVEL, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, ReadLevel, Screen,

@@ -1,16 +1,17 @@
-//! Reads the entries below cn=config (`slapd-config(5)`) from a `slapd.d` folder or from the
-//! output of `slapcat -n 0`.
+//! Reads the entries below cn=config (`slapd-config(5)`) from a `slapd.d` folder, the output of
+//! `slapcat -n 0`, or input for `slapadd -n 0`.
 
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use bindery_model::dn::{Ava, Dn};
-use bindery_model::ldif::{Content, LdifErrorKind, Reader};
+use bindery_model::ldif::{Change, Content, LdifErrorKind, Reader};
 
-use super::directives::{Directive, Files, Location, ReadError, push};
+use super::directives::{Directive, Files, Location, Origin, ReadError, push};
 
 /// This is deep enough for a database, its overlays and their child entries.
 const FOLDER_DEPTH_MAX: usize = 8;
+
+const INCLUDE: &[u8] = b"include:";
 
 /// Attributes that describe the entry itself and are not directives.
 const METADATA_ATTRIBUTES: [&str; 11] = [
@@ -29,6 +30,7 @@ const METADATA_ATTRIBUTES: [&str; 11] = [
 
 /// An entry below cn=config.
 struct ConfigEntry {
+    place: Location,
     /// The RDNs from cn=config down to this entry. Sorting by path gives slapd.conf order.
     path: Vec<Step>,
     directives: Vec<Directive>,
@@ -39,7 +41,7 @@ struct ConfigEntry {
 struct Step {
     rank: usize,
     /// The `{n}` before the value.
-    number: i64,
+    number: Option<i64>,
     attribute: String,
     value: String,
 }
@@ -53,9 +55,9 @@ impl Step {
         let rank = Step::RANKS.iter().position(|name| name.eq_ignore_ascii_case(ava.attribute()));
         Step {
             rank: rank.unwrap_or(Step::RANKS.len()),
-            number: number.unwrap_or(0),
-            attribute: ava.attribute().to_owned(),
-            value: value.to_owned(),
+            number,
+            attribute: rank.map_or(ava.attribute(), |rank| Step::RANKS[rank]).to_owned(),
+            value: value.to_ascii_lowercase(),
         }
     }
 
@@ -68,22 +70,61 @@ impl Step {
 pub fn read_folder(folder: &Path, files: &mut Files) -> Result<Vec<Directive>, ReadError> {
     let mut paths = Vec::new();
     find(folder, 0, &mut paths)?;
+    paths.sort();
     let mut entries = Vec::new();
     for path in paths {
         let content = files.read(&path)?;
         // Each file holds only its entry's RDN. The folder names supply the parent DN.
         let above = path.parent().and_then(|parent| parent.strip_prefix(folder).ok()).unwrap_or(Path::new(""));
         let above: Vec<&str> = above.iter().rev().filter_map(|part| part.to_str()).collect();
-        read_entries(&path, &content, &above.join(","), &mut entries)?;
+        read_entries(
+            &Location { file: path.display().to_string().into(), line: 1 },
+            &content,
+            &above.join(","),
+            &mut entries,
+        )?;
     }
     in_order(entries)
 }
 
-/// Parses the output of `slapcat -n 0` and returns the directives in slapd.conf order.
-pub fn read_ldif(path: &Path, content: &[u8]) -> Result<Vec<Directive>, ReadError> {
+/// Parses an LDIF file and those that it includes. Returns the directives in slapd.conf order.
+pub fn read_ldif(path: &Path, content: &[u8], files: &mut Files) -> Result<Vec<Directive>, ReadError> {
     let mut entries = Vec::new();
-    read_entries(path, content, "", &mut entries)?;
+    read_with_includes(path, content, &[], files, &mut entries)?;
     in_order(entries)
+}
+
+/// Reads the parts between `include:` lines, and the files that those name.
+fn read_with_includes(
+    path: &Path,
+    content: &[u8],
+    open: &[PathBuf],
+    files: &mut Files,
+    entries: &mut Vec<ConfigEntry>,
+) -> Result<(), ReadError> {
+    let open = [open, &[path.to_owned()]].concat();
+    let mut start = Location { file: path.display().to_string().into(), line: 1 };
+    let mut part = Vec::new();
+    for (number, line) in (1..).zip(content.split_inclusive(|byte| *byte == b'\n')) {
+        let Some((_, url)) =
+            line.split_at_checked(INCLUDE.len()).filter(|(name, _)| name.eq_ignore_ascii_case(INCLUDE))
+        else {
+            part.extend_from_slice(line);
+            continue;
+        };
+        read_entries(&start, &std::mem::take(&mut part), "", entries)?;
+        start.line = number;
+        let url = String::from_utf8_lossy(url.trim_ascii()).replace("%20", " ");
+        let Some(name) = url.strip_prefix("file://").or(url.strip_prefix("file:")) else {
+            return Err(ReadError::Line { place: start, problem: "expected \"include: file:///PATH\"".to_owned() });
+        };
+        let included = path.parent().unwrap_or(Path::new("")).join(name);
+        if let Some(content) = files.include(&included, &start, &open)? {
+            read_with_includes(&included, &content, &open, files, entries)?;
+        }
+        start.line += 1;
+    }
+    read_entries(&start, &part, "", entries)
 }
 
 fn find(folder: &Path, depth: usize, paths: &mut Vec<PathBuf>) -> Result<(), ReadError> {
@@ -99,25 +140,32 @@ fn find(folder: &Path, depth: usize, paths: &mut Vec<PathBuf>) -> Result<(), Rea
     Ok(())
 }
 
-fn read_entries(path: &Path, content: &[u8], above: &str, entries: &mut Vec<ConfigEntry>) -> Result<(), ReadError> {
-    let file: Rc<str> = path.display().to_string().into();
-    let place = |line| Location { file: file.clone(), line };
+fn read_entries(
+    start: &Location,
+    content: &[u8],
+    above: &str,
+    entries: &mut Vec<ConfigEntry>,
+) -> Result<(), ReadError> {
+    let place = |line: u64| Location { file: start.file.clone(), line: start.line + line - 1 };
     let mut reader = Reader::new(content);
     loop {
         let record = match reader.next_record() {
             Ok(Some(record)) => record,
             Ok(None) => return Ok(()),
+            // The custom schema file of a new 389 instance has nothing but a DN.
+            Err(error)
+                if matches!(error.kind, LdifErrorKind::NoAttributes) && error.dn.as_deref().is_some_and(is_389) =>
+            {
+                continue;
+            }
             Err(error) => {
                 return Err(ReadError::Line { place: place(error.line), problem: describe_error(&error.kind) });
             }
         };
         let fail = |problem: String| ReadError::Line { place: place(record.line), problem };
+        let from_389 = above.is_empty() && is_389(&record.dn);
         let dn = match &*record.dn {
-            // A schema file from 389 Directory Server has a single entry with this DN. Treat it as
-            // one of slapd's schema entries.
-            name if name.eq_ignore_ascii_case("cn=schema") && above.is_empty() => {
-                "cn=389,cn=schema,cn=config".to_owned()
-            }
+            _ if from_389 => "cn=389,cn=schema,cn=config".to_owned(),
             name if above.is_empty() => name.to_owned(),
             name => format!("{name},{above}"),
         };
@@ -128,12 +176,22 @@ fn read_entries(path: &Path, content: &[u8], above: &str, entries: &mut Vec<Conf
                 "{dn} is not part of slapd's configuration (the output of \"slapcat -n 0\"); entries are for \"bindery load\""
             )));
         }
-        let Content::Entry(lines) = record.content else {
+        let (Content::Entry(mut lines) | Content::Change { change: Change::Add(mut lines), .. }) = record.content
+        else {
             return Err(fail(
                 "this is a change record; export the full configuration with \"slapcat -n 0\"".to_owned(),
             ));
         };
-        let is_built_in = steps.len() == 2 && steps[1].is("cn") && steps[1].value.eq_ignore_ascii_case("schema");
+        let origin = match steps.as_slice() {
+            _ if from_389 => Origin::Schema389,
+            [_, own] if own.is("cn") && own.value == "schema" => Origin::BuiltIn,
+            _ => Origin::Configuration,
+        };
+        // The numbers of values such as access rules decide their order, not the lines.
+        lines.sort_by_cached_key(|line| {
+            let value = String::from_utf8_lossy(&line.value);
+            (line.group, numbered(&value).0.unwrap_or(i64::MAX))
+        });
         let mut directives = Vec::new();
         for line in lines {
             if METADATA_ATTRIBUTES.iter().any(|name| name.eq_ignore_ascii_case(line.description)) {
@@ -143,10 +201,15 @@ fn read_entries(path: &Path, content: &[u8], above: &str, entries: &mut Vec<Conf
             let value = String::from_utf8_lossy(&line.value).replace(['\n', '\r'], " ");
             let text = numbered(&value).1.trim().to_owned();
             let name = line.description.to_owned();
-            directives.push(Directive { place: place(line.line), name, words: words(&text), text, is_built_in });
+            directives.push(Directive { place: place(line.line), name, words: words(&text), text, origin });
         }
-        entries.push(ConfigEntry { path: steps, directives });
+        entries.push(ConfigEntry { place: place(record.line), path: steps, directives });
     }
+}
+
+/// A schema file of 389 Directory Server has a single entry with this DN.
+fn is_389(dn: &str) -> bool {
+    dn.trim().eq_ignore_ascii_case("cn=schema")
 }
 
 /// Describes an LDIF error without quoting the input, which may be part of a password.
@@ -160,9 +223,50 @@ fn describe_error(fault: &LdifErrorKind) -> String {
     }
 }
 
+/// Numbers the entries in input order, as slapadd does, and attaches overlays to their databases.
+fn assign_numbers(entries: &mut [ConfigEntry]) -> Result<(), ReadError> {
+    let mut databases: Vec<(i64, Step)> = Vec::new();
+    let mut highest = 0_i64;
+    for (position, entry) in (0..).zip(entries.iter_mut()) {
+        match entry.path.as_mut_slice() {
+            [_, own] if own.is("olcDatabase") => {
+                let implied = match own.value.as_str() {
+                    "frontend" => -1,
+                    "config" => 0,
+                    _ => highest.saturating_add(1),
+                };
+                highest = highest.max(*own.number.get_or_insert(implied));
+                databases.push((position, own.clone()));
+            }
+            [_, _, own] => own.number = own.number.or(Some(position)),
+            _ => {}
+        }
+    }
+    for (position, entry) in (0..).zip(entries) {
+        let [_, parent, _, ..] = entry.path.as_mut_slice() else { continue };
+        if !parent.is("olcDatabase") {
+            continue;
+        }
+        let fits = |known: &Step| known.value == parent.value && parent.number.or(known.number) == known.number;
+        let earlier = databases.iter().rfind(|(at, known)| *at < position && fits(known));
+        match earlier.or_else(|| databases.iter().find(|(_, known)| fits(known))) {
+            Some((_, known)) => parent.number = known.number,
+            // These two always exist.
+            None if parent.value == "frontend" => parent.number = Some(-1),
+            None if parent.value == "config" => entry.directives.clear(),
+            None => {
+                let problem = "the input lacks the database of this entry; check the number in its DN".to_owned();
+                return Err(ReadError::Line { place: entry.place.clone(), problem });
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Flattens the entries into slapd.conf order. An entry's naming attribute (such as `olcDatabase`)
 /// comes first, because it opens the section.
 fn in_order(mut entries: Vec<ConfigEntry>) -> Result<Vec<Directive>, ReadError> {
+    assign_numbers(&mut entries)?;
     entries.sort_by(|one, other| one.path.cmp(&other.path));
     let mut directives = Vec::new();
     for mut entry in entries {
@@ -174,6 +278,14 @@ fn in_order(mut entries: Vec<ConfigEntry>) -> Result<Vec<Directive>, ReadError> 
                 push(&mut directives, Directive { name, words: Vec::new(), text: String::new(), ..first })?;
             }
             continue;
+        }
+        if (own.is("olcDatabase") || own.is("olcOverlay"))
+            && !entry.directives.iter().any(|directive| own.is(&directive.name))
+            && let Some(first) = entry.directives.first().cloned()
+        {
+            // slapd takes a missing naming attribute from the DN.
+            let (name, text) = (own.attribute.clone(), own.value.clone());
+            entry.directives.push(Directive { name, words: words(&text), text, ..first });
         }
         entry.directives.sort_by_key(|directive| !own.is(&directive.name));
         entry.directives.into_iter().try_for_each(|directive| push(&mut directives, directive))?;
@@ -270,13 +382,13 @@ mod tests {
     #[test]
     fn slapcat_output_is_read_like_a_folder() {
         let text = format!("{}\ndn: cn=config\nolcThreads: 4\n", MDB.replacen("{1}mdb", "{1}mdb,cn=config", 1));
-        let read = read_ldif(Path::new("config.ldif"), text.as_bytes()).unwrap();
+        let read = read_ldif(Path::new("config.ldif"), text.as_bytes(), &mut Files::new()).unwrap();
         assert_eq!(shown(&read)[..3], ["olcThreads 4", "olcDatabase mdb", "olcSuffix o=x"]);
     }
 
     #[test]
     fn errors_include_the_file_and_line() {
-        let fault = |text: &[u8]| read_ldif(Path::new("f"), text).unwrap_err().to_string();
+        let fault = |text: &[u8]| read_ldif(Path::new("f"), text, &mut Files::new()).unwrap_err().to_string();
         assert!(fault(b"dn: cn=config\nolcThreads: 4\nolcThr").starts_with("f:3: invalid LDIF line"));
         assert!(fault(b"dn: cn=config\nolcRootPW:: x!\n").starts_with("f:2: invalid base64"));
         assert!(fault(b"dn: uid=ada,dc=example,dc=com\nuid: ada\n").contains("entries are for \"bindery load\""));

@@ -6,10 +6,31 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use bindery_ctl::text_file;
+
 /// The limit for all files together. The largest configurations have a few MiB of schema.
 const INPUT_MAX_BYTES: u64 = 16 << 20;
 /// This includes schema definitions. All published schemas together have a few thousand.
 const DIRECTIVES_MAX: usize = 20_000;
+/// This ends a loop of includes that spell the same path in different ways.
+const INCLUDE_DEPTH_MAX: usize = 32;
+
+/// Bindery ships these schemas, so their files may be missing.
+const SHIPPED_SCHEMAS: [&str; 13] = [
+    "core",
+    "collective",
+    "cosine",
+    "inetorgperson",
+    "nis",
+    "rfc2307bis",
+    "misc",
+    "dyngroup",
+    "ppolicy",
+    "sudo",
+    "samba",
+    "openssh-lpk",
+    "eduperson",
+];
 
 /// The source location of a directive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,8 +56,17 @@ pub struct Directive {
     pub words: Vec<String>,
     /// The raw arguments, needed because schema definitions have their own quoting rules.
     pub text: String,
-    /// Whether it comes from the entry that holds slapd's built-in schema.
-    pub is_built_in: bool,
+    pub origin: Origin,
+}
+
+/// The kind of entry or file that holds a directive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    Configuration,
+    /// The entry with slapd's built-in schema.
+    BuiltIn,
+    /// A schema file of 389 Directory Server.
+    Schema389,
 }
 
 impl Directive {
@@ -47,6 +77,10 @@ impl Directive {
         let bare: String =
             lower.strip_prefix("olc").unwrap_or(&lower).chars().filter(|next| !matches!(next, '-' | '_')).collect();
         bare.strip_prefix("db").map_or_else(|| bare.clone(), str::to_owned)
+    }
+
+    pub fn is_off(&self) -> bool {
+        matches!(self.first().to_ascii_lowercase().as_str(), "false" | "off" | "no" | "never" | "none")
     }
 
     /// Returns the first argument, or an empty string.
@@ -95,7 +129,7 @@ impl Files {
         Files { left: INPUT_MAX_BYTES }
     }
 
-    /// Reads a file, or standard input if `path` is "-".
+    /// Reads a file, or standard input if `path` is "-". Returns UTF-8 with Unix line ends.
     pub fn read(&mut self, path: &Path) -> Result<Vec<u8>, ReadError> {
         let failed = |source| ReadError::File { path: path.to_owned(), source };
         let mut bytes = Vec::new();
@@ -113,6 +147,28 @@ impl Files {
                 INPUT_MAX_BYTES >> 20
             ))
         })?;
-        Ok(bytes)
+        let text =
+            text_file::decode(&bytes).map_err(|error| ReadError::Input(format!("{}: {error}", path.display())))?;
+        Ok(text.into_bytes())
+    }
+
+    /// Reads a file that is included at `place`. `open` lists the files that are being read.
+    /// Returns `None` for a missing schema file whose content Bindery ships.
+    pub fn include(&mut self, path: &Path, place: &Location, open: &[PathBuf]) -> Result<Option<Vec<u8>>, ReadError> {
+        let fail =
+            |what: &str| Err(ReadError::Line { place: place.clone(), problem: format!("{} {what}", path.display()) });
+        if open.iter().any(|above| above == path) || open.len() >= INCLUDE_DEPTH_MAX {
+            return fail("is included from within itself");
+        }
+        match self.read(path) {
+            Err(ReadError::File { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
+                let stem = path.file_stem().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+                if SHIPPED_SCHEMAS.contains(&stem.as_str()) {
+                    return Ok(None);
+                }
+                fail("does not exist; copy it from slapd's machine, or correct the path")
+            }
+            read => read.map(Some),
+        }
     }
 }

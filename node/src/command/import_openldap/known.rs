@@ -1,6 +1,49 @@
 //! Explanations for the directives and overlays that Bindery does not need or does not support.
 
+use bindery_model::password::Scheme;
+
+use super::directives::Directive;
 use super::report::Outcome::{self, Needless, Open};
+use crate::limits::{IDLE_ANONYMOUS, IDLE_BOUND};
+
+const PASS_THROUGH: &str = "passwords that another server verifies ({SASL}, {KERBEROS}, {RADIUS}) will not work: give \
+    these accounts new passwords";
+
+/// Explains a directive whose value asks for something that Bindery does differently.
+pub fn difference(directive: &Directive) -> Option<String> {
+    let value = directive.first().to_ascii_lowercase();
+    let is_pass_through = ["{sasl}", "kerberos", "radius", "{k5key}"].iter().any(|name| value.contains(name));
+    Some(match directive.key().as_str() {
+        "moduleload" | "passwordhash" if is_pass_through => PASS_THROUGH.to_owned(),
+        "passwordhash" if value != "{argon2}" => format!(
+            "new passwords are stored as {{ARGON2}}; if programs read hashes, or you may return to slapd, run \
+             \"bindery config set password.scheme {}\"",
+            value.parse().unwrap_or(Scheme::Ssha)
+        ),
+        "lastmod" if directive.is_off() => {
+            "Bindery always records who changed an entry and when; access rules can hide these attributes".to_owned()
+        }
+        _ if value == "0" => return None,
+        "idletimeout" => format!(
+            "this is not configurable: idle connections are closed after {} minutes, or {} hours after a bind",
+            IDLE_ANONYMOUS.as_secs() / 60,
+            IDLE_BOUND.as_secs() / 3600
+        ),
+        "writetimeout" => {
+            "this is not configurable: Bindery has its own limit for clients that stop reading".to_owned()
+        }
+        "maxentrysize" => "this is not configurable: Bindery may accept larger entries".to_owned(),
+        "cryptfile" | "cryptkey" => "Bindery does not encrypt its files: use an encrypted disk".to_owned(),
+        "sortvals" => "values are not returned in sorted order".to_owned(),
+        "tlsprotocolmin" if value == "3.4" => "Bindery also accepts TLS 1.2".to_owned(),
+        "syncrepl" => {
+            "nodes replicate among themselves, but not from slapd: if the provider stays, copy its entries with \
+            \"bindery load --mirror\""
+                .to_owned()
+        }
+        _ => return None,
+    })
+}
 
 /// Returns the outcome and explanation for a directive that is not translated.
 pub fn directive(key: &str) -> Option<(Outcome, &'static str)> {
@@ -48,15 +91,12 @@ const DIRECTIVES: Known = &[
             "idlexp",
             "bkmdbidlexp",
             "config",
-            "cryptfile",
-            "cryptkey",
             "dirtyread",
             "linearindex",
             "lockdetect",
             "pagesize",
             "shmkey",
             "mode",
-            "sortvals",
         ],
     ),
     (Needless, "each node has its own data directory", &["directory"]),
@@ -75,16 +115,7 @@ const DIRECTIVES: Known = &[
     (
         Needless,
         "replication is built in: every node holds all data and accepts writes",
-        &[
-            "syncrepl",
-            "serverid",
-            "mirrormode",
-            "multiprovider",
-            "multimaster",
-            "updatedn",
-            "updateref",
-            "syncusesubentry",
-        ],
+        &["serverid", "mirrormode", "multiprovider", "multimaster", "updatedn", "updateref", "syncusesubentry"],
     ),
     (
         Needless,
@@ -118,6 +149,7 @@ const DIRECTIVES: Known = &[
         &["loglevel", "logfile", "logfileformat", "logfileonly", "logfilerotate", "reverselookup"],
     ),
     (Needless, "use /metrics or \"bindery top\"", &["monitoring"]),
+    (Needless, "this is also the default of password.scheme", &["passwordhash"]),
     (Needless, "always enabled", &["lastmod", "attributeoptions"]),
     (Needless, "clients find the schema through subschemaSubentry", &["schemadn"]),
     (Needless, "Bindery stores a naming context and its subordinates as one tree", &["subordinate"]),

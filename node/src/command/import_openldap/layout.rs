@@ -6,7 +6,7 @@ use bindery_ctl::output::counted;
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::schema::Schema;
 
-use super::directives::Directive;
+use super::directives::{Directive, Origin};
 use super::report::Notes;
 use super::report::Outcome::{self, Needless, Open};
 use super::schema;
@@ -45,7 +45,7 @@ pub fn divide<'a>(directives: &'a [Directive], schema: &Schema, notes: &mut Note
     // Find the suffixes that slapo-accesslog writes to.
     let of_logs = directives.iter().filter(|one| matches!(one.key().as_str(), "logdb" | "accesslogdb"));
     let logs: Vec<NormDn> = of_logs.filter_map(|one| norm(one.first(), schema).ok().map(|(_, norm)| norm)).collect();
-    for directive in directives.iter().filter(|one| schema::keyword(one).is_none()) {
+    for directive in directives.iter().filter(|one| schema::keyword(one).is_none() && one.origin != Origin::Schema389) {
         if matches!(directive.key().as_str(), "database" | "backend") {
             layout.close(section.replace(Database::new(directive)), &logs, notes);
         } else if let Some(section) = &mut section {

@@ -41,6 +41,11 @@ use translate::Plan;
 /// slapd's default configuration folders.
 const SLAPD_FOLDERS: [&str; 2] = ["/etc/ldap/slapd.d", "/etc/openldap/slapd.d"];
 
+/// The configuration shows neither which passwords the entries have, nor who reads them.
+const PASSWORD_ADVICE: &str = "\nPasswords that another server verifies, such as {SASL}name@REALM, will not work. \
+    \"bindery load\" reports them.\nIf programs read password hashes, or you may return to the old server, choose \
+    password.scheme first (docs/migration.md).";
+
 /// Import an OpenLDAP configuration: schema, suffixes, indexes, groups, limits and access rules
 ///
 /// Reads slapd.d, the output of "slapcat -n 0", or slapd.conf and the files it includes. Writes
@@ -108,8 +113,13 @@ pub async fn run(args: ImportArgs) -> Result<u8, CtlError> {
         output::json(&Printed { report: &plan.notes, files: &files, applied: args.apply, next: &next })?;
         return Ok(EXIT_DONE);
     }
+    output::line(PASSWORD_ADVICE)?;
     if !plan.access_is_usable {
         output::line("\nSome access rules must be rewritten. Until they are set, only the administrator has access.")?;
+    }
+    if next.is_empty() {
+        output::line(if args.apply { "\nApplied to the cluster." } else { "\nThere is nothing to apply." })?;
+        return Ok(EXIT_DONE);
     }
     output::line(if args.apply { "\nApplied to the cluster. Next:" } else { "\nNext:" })?;
     next.iter().try_for_each(|command| output::line(&format!("  {command}")))?;
@@ -187,19 +197,20 @@ fn read(input: &Path) -> Result<(Vec<Directive>, String), ReadError> {
     }
     let content = files.read(input)?;
     if is_ldif(&content) {
-        return Ok((cn_config::read_ldif(input, &content)?, String::new()));
+        return Ok((cn_config::read_ldif(input, &content, &mut files)?, String::new()));
     }
     let is_file = input.as_os_str() != "-";
     let option = if is_file { format!(" -f {}", shell_word(&input.display().to_string())) } else { String::new() };
     Ok((slapd_conf::read(input, &content, &mut files)?, option))
 }
 
-/// Detects LDIF by its leading `version:` or `dn:`. No directive name ends in a colon.
+/// Detects LDIF by its first word. No directive name ends in a colon.
 fn is_ldif(content: &[u8]) -> bool {
-    let mut lines =
-        content.split(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"#") && !line.trim_ascii().is_empty());
+    let mut lines = content
+        .split(|byte| *byte == b'\n')
+        .filter(|line| !line.starts_with(b"#") && !line.starts_with(b" ") && !line.trim_ascii().is_empty());
     lines.next().is_some_and(|line| {
-        ["dn:", "version:"].iter().any(|begin| line.to_ascii_lowercase().starts_with(begin.as_bytes()))
+        ["dn:", "version:", "include:"].iter().any(|begin| line.to_ascii_lowercase().starts_with(begin.as_bytes()))
     })
 }
 

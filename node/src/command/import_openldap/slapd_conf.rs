@@ -3,31 +3,17 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use bindery_ctl::text_file;
 use bindery_directory::access;
 
-use super::directives::{Directive, Files, Location, ReadError, push};
-
-const INCLUDE_DEPTH_MAX: usize = 32;
-
-/// Bindery ships these schemas, so their files may be missing.
-const SHIPPED_SCHEMAS: [&str; 13] = [
-    "core",
-    "collective",
-    "cosine",
-    "inetorgperson",
-    "nis",
-    "rfc2307bis",
-    "misc",
-    "dyngroup",
-    "ppolicy",
-    "sudo",
-    "samba",
-    "openssh-lpk",
-    "eduperson",
-];
+use super::directives::{Directive, Files, Location, Origin, ReadError, push};
 
 /// These directives have their own quoting rules, so unbalanced double quotes are allowed.
 const DEFINITIONS: [&str; 4] = ["attributetype", "objectclass", "ditcontentrule", "ldapsyntax"];
+
+/// An indented line continues the previous one. After these directives, that would hide it.
+const ONE_ARGUMENT: [&str; 9] =
+    ["database", "suffix", "rootdn", "rootpw", "directory", "maxsize", "overlay", "include", "pidfile"];
 
 /// Parses `content`, which was read from `path`, and expands its `include` directives.
 pub fn read(path: &Path, content: &[u8], files: &mut Files) -> Result<Vec<Directive>, ReadError> {
@@ -47,7 +33,7 @@ impl Reader<'_> {
     fn read(&mut self, content: &[u8]) -> Result<(), ReadError> {
         let file: Rc<str> = self.open.last().map(|path| path.display().to_string()).unwrap_or_default().into();
         for (line, text) in logical_lines(content) {
-            if text.first().is_none_or(|first| *first == b'#') || text.trim_ascii().is_empty() {
+            if text.trim_ascii().first().is_none_or(|first| *first == b'#') {
                 continue;
             }
             let place = Location { file: file.clone(), line };
@@ -62,31 +48,15 @@ impl Reader<'_> {
     }
 
     fn include(&mut self, directive: &Directive) -> Result<(), ReadError> {
-        let fail = |problem: String| ReadError::Line { place: directive.place.clone(), problem };
         let above = self.open.last().and_then(|path| path.parent()).unwrap_or(Path::new(""));
         let path = above.join(directive.first());
-        if self.open.contains(&path) || self.open.len() >= INCLUDE_DEPTH_MAX {
-            return Err(fail(format!("{} is included from within itself", path.display())));
-        }
-        match self.files.read(&path) {
-            Ok(content) => {
-                self.open.push(path);
-                self.read(&content)?;
-                self.open.pop();
-                Ok(())
-            }
-            Err(ReadError::File { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
-                let stem = path.file_stem().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
-                if SHIPPED_SCHEMAS.contains(&stem.as_str()) {
-                    return push(&mut self.directives, directive.clone());
-                }
-                Err(fail(format!(
-                    "{} does not exist; copy it from slapd's machine, or correct the path",
-                    path.display()
-                )))
-            }
-            Err(error) => Err(error),
-        }
+        let Some(content) = self.files.include(&path, &directive.place, &self.open)? else {
+            return push(&mut self.directives, directive.clone());
+        };
+        self.open.push(path);
+        self.read(&content)?;
+        self.open.pop();
+        Ok(())
     }
 }
 
@@ -120,17 +90,28 @@ fn directive(place: &Location, line: &[u8]) -> Result<Directive, String> {
     };
     let (name, text) = line.trim().split_once([' ', '\t']).unwrap_or((line.trim(), ""));
     let text = text.trim();
+    // A value may contain such characters, but does not begin with one.
+    let starts: String = text.chars().take(1).chain(name.chars()).collect();
+    if let Some(advice) = text_file::lookalike(&starts).filter(|_| !name.eq_ignore_ascii_case("rootpw")) {
+        return Err(advice.to_owned());
+    }
     let words = access::words(text);
     let is_definition = DEFINITIONS.iter().any(|known| known.eq_ignore_ascii_case(name));
     if words.is_none() && !is_definition {
         return Err("a quotation mark is not closed".to_owned());
+    }
+    let has_one_argument = ONE_ARGUMENT.iter().any(|known| known.eq_ignore_ascii_case(name));
+    if has_one_argument && words.as_ref().and_then(|words| words.get(1)).is_some_and(|more| !more.starts_with('#')) {
+        return Err(format!(
+            "{name} takes one argument: quote it if it has spaces, and do not indent the next directive"
+        ));
     }
     Ok(Directive {
         place: place.clone(),
         name: name.to_owned(),
         words: words.unwrap_or_default(),
         text: text.to_owned(),
-        is_built_in: false,
+        origin: Origin::Configuration,
     })
 }
 

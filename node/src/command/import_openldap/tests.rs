@@ -109,7 +109,7 @@ olcMemberOfRefInt: TRUE
 pub fn read(text: &str) -> Plan {
     let path = Path::new("input");
     plan(&match is_ldif(text.as_bytes()) {
-        true => cn_config::read_ldif(path, text.as_bytes()).unwrap(),
+        true => cn_config::read_ldif(path, text.as_bytes(), &mut Files::new()).unwrap(),
         false => slapd_conf::read(path, text.as_bytes(), &mut Files::new()).unwrap(),
     })
 }
@@ -262,9 +262,9 @@ fn only_missing_definitions_are_imported_from_a_389_schema() {
         attributeTypes: ( 2.16.840.1.113730.3.1.92 NAME ( 'passwordExpWarned' 'pwdExpirationWarned' )\n  SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )\n\
         attributeTypes: ( 2.16.840.1.113730.3.1.542 NAME 'nsUniqueId' SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )\n\
         objectClasses: ( 2.16.840.1.113730.3.2.12 NAME 'passwordObject' SUP top AUXILIARY MAY ( passwordExpWarned ) )\n";
-    let directives = cn_config::read_ldif(Path::new("02common.ldif"), text.as_bytes()).unwrap();
+    let directives = cn_config::read_ldif(Path::new("02common.ldif"), text.as_bytes(), &mut Files::new()).unwrap();
     let plan = plan(&directives);
-    for name in ["'passwordExpWarned' )", "'nsUniqueId'", "'passwordObject'"] {
+    for name in ["NAME 'passwordExpWarned'", "'nsUniqueId'", "'passwordObject'"] {
         assert!(plan.schema.contains(name), "{name}: {}", plan.schema);
     }
     assert!(!plan.schema.contains("'cn'") && !plan.schema.contains("pwdExpirationWarned"), "{}", plan.schema);
@@ -340,7 +340,7 @@ fn corrupt_input_neither_panics_nor_leaks_secrets() {
             for damaged in [&text.as_bytes()[..at], &changed] {
                 let path = Path::new("input");
                 let read = match is_ldif(damaged) {
-                    true => cn_config::read_ldif(path, damaged),
+                    true => cn_config::read_ldif(path, damaged, &mut Files::new()),
                     false => slapd_conf::read(path, damaged, &mut Files::new()),
                 };
                 match read {

@@ -3,7 +3,7 @@
 use bindery_directory::access::{self as rules, AccessRules, Preset};
 use bindery_directory::index::IndexTypes;
 use bindery_directory::index::keys;
-use bindery_directory::{ACCESS_RULES, KnownSetting, LIMIT_RULES};
+use bindery_directory::{ACCESS_RULES, KnownSetting, LIMIT_RULES, Virtuals};
 use bindery_model::schema::{AttrId, Schema};
 
 use super::directives::Directive;
@@ -98,7 +98,7 @@ impl<'a> Translation<'a> {
     fn naming_contexts(&mut self, layout: &Layout) -> Vec<String> {
         let mut suffixes = Vec::new();
         for database in &layout.databases {
-            let is_glued = database.directives.iter().any(|one| one.key() == "subordinate" && !is_off(one));
+            let is_glued = database.directives.iter().any(|one| one.key() == "subordinate" && !one.is_off());
             for context in &database.contexts {
                 let (outcome, text) = match context.is_nested {
                     true => (Needless, "merged into the naming context that contains it".to_owned()),
@@ -139,7 +139,7 @@ impl<'a> Translation<'a> {
                     Ok(()) => (Taken, "search limits".to_owned()),
                     Err(why) => (Open, why),
                 },
-                "addcontentacl" if is_off(directive) => {
+                "addcontentacl" if directive.is_off() => {
                     (Needless, "also off in Bindery: permission to add an entry covers all its attributes".to_owned())
                 }
                 "addcontentacl" => match self.set("access.add_content", "on") {
@@ -157,16 +157,11 @@ impl<'a> Translation<'a> {
                 _ if access::requires_bind(directive) => {
                     (Taken, "clients must bind with a password before they can read anything".to_owned())
                 }
-                "passwordhash" => {
-                    let text =
-                        "new passwords are hashed with argon2id, and existing hashes keep working; see password.scheme";
-                    (Needless, text.to_owned())
-                }
                 "ppolicydefault" => match self.set("password.policy", directive.first()) {
                     Ok(()) => (Taken, "the default password policy".to_owned()),
                     Err(why) => (Open, why),
                 },
-                "ppolicyuselockout" if !is_off(directive) => match self.set("password.policy_tells_lock", "on") {
+                "ppolicyuselockout" if !directive.is_off() => match self.set("password.policy_tells_lock", "on") {
                     Ok(()) => (Taken, "clients that ask are told that an account is locked".to_owned()),
                     Err(why) => (Open, why),
                 },
@@ -233,7 +228,7 @@ impl<'a> Translation<'a> {
         }
         let mut refused = Vec::new();
         for name in attributes.split(',') {
-            let attribute = self.schema.attribute(name);
+            let attribute = self.schema.attribute(name).filter(|own| Virtuals::of(self.schema).get(own.id).is_none());
             let types = attribute.map(|attribute| keys::supported(attribute, types)).unwrap_or_default();
             match attribute.filter(|_| !types.is_empty()) {
                 Some(attribute) => self.add_index(attribute.id, types),
@@ -362,14 +357,13 @@ fn lines(heading: &str, lines: &[String]) -> String {
 
 /// Returns the outcome and explanation for a directive that is not translated.
 fn other(key: &str, directive: &Directive, overlay: Option<&str>) -> (Outcome, String) {
+    if let Some(text) = known::difference(directive) {
+        return (Open, text);
+    }
     match (known::directive(key), overlay) {
-        (Some((Open, _)), _) if is_off(directive) => (Needless, "also off in Bindery".to_owned()),
+        (Some((Open, _)), _) if directive.is_off() => (Needless, "also off in Bindery".to_owned()),
         (Some((outcome, text)), _) => (outcome, text.to_owned()),
         (None, Some(overlay)) => (known::overlay(overlay).0, format!("it belongs to the overlay {overlay}")),
         (None, None) => (Open, "unknown directive: see slapd.conf(5) or slapd-config(5)".to_owned()),
     }
-}
-
-fn is_off(directive: &Directive) -> bool {
-    matches!(directive.first().to_ascii_lowercase().as_str(), "false" | "off" | "no" | "never" | "none")
 }
