@@ -24,13 +24,13 @@ pub fn read(text: &str) -> Result<ConfigFile, String> {
     let mut parsed = ConfigFile::default();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         if !line.is_empty() && !line.starts_with('#') {
-            read_line(line, &mut parsed).map_err(|problem| format!("line {number}: {problem}"))?;
+            read_line(line, number, &mut parsed).map_err(|problem| format!("line {number}: {problem}"))?;
         }
     }
     Ok(parsed)
 }
 
-fn read_line(line: &str, parsed: &mut ConfigFile) -> Result<(), String> {
+fn read_line(line: &str, number: usize, parsed: &mut ConfigFile) -> Result<(), String> {
     let (word, rest) = split(line);
     let two = || Some(split(rest)).filter(|(_, second)| !second.is_empty());
     match word {
@@ -43,7 +43,7 @@ fn read_line(line: &str, parsed: &mut ConfigFile) -> Result<(), String> {
         "index" => {
             let (attributes, types) = two().ok_or("expected \"index ATTR TYPES\"")?;
             let definitions = index_lines::definitions(attributes, types).map_err(|error| error.to_string())?;
-            parsed.indexes.extend(definitions);
+            parsed.indexes.extend(index_lines::on_line(definitions, number));
         }
         _ => {
             let known = "\"suffix DN\", \"admin DN\", \"set KEY VALUE\" or \"index ATTR TYPES\"";

@@ -148,6 +148,12 @@ pub fn index_types(definition: &proto::IndexDefinition) -> Result<IndexTypes, St
     Ok(types)
 }
 
+/// Like [`of_refusal`], but begins with the file and line in `source`, unless that is empty.
+pub fn of_refusal_at(source: &str, error: OpError) -> Status {
+    let status = of_refusal(error);
+    if source.is_empty() { status } else { Status::new(status.code(), format!("{source}: {}", status.message())) }
+}
+
 /// Returns the individual types in a set, in bit order.
 pub fn index_kinds(types: IndexTypes) -> impl Iterator<Item = IndexKind> {
     KINDS.iter().filter(move |(_, one)| types.has(*one)).map(|(kind, _)| *kind)
@@ -177,14 +183,15 @@ mod tests {
     fn index_types_round_trip() {
         let kinds = [IndexKind::Equality, IndexKind::Substring];
         let definition = proto::IndexDefinition {
+            source: String::new(),
             attribute: "cn".into(),
             kinds: kinds.iter().map(|kind| i32::from(*kind)).collect(),
         };
         let types = index_types(&definition).unwrap();
         assert_eq!(index_kinds(types).collect::<Vec<_>>(), kinds);
-        let none = proto::IndexDefinition { attribute: "cn".into(), kinds: vec![] };
+        let none = proto::IndexDefinition { source: String::new(), attribute: "cn".into(), kinds: vec![] };
         assert!(index_types(&none).is_err());
-        let unknown = proto::IndexDefinition { attribute: "cn".into(), kinds: vec![99] };
+        let unknown = proto::IndexDefinition { source: String::new(), attribute: "cn".into(), kinds: vec![99] };
         assert!(index_types(&unknown).is_err());
     }
 }

@@ -199,14 +199,10 @@ impl admin_server::Admin for AdminService {
         if files.len() > SCHEMA_FILES_MAX {
             return Err(Status::invalid_argument(format!("at most {SCHEMA_FILES_MAX} schema files at once")));
         }
-        // Validate all files before adding any.
         let view = self.view().await?;
-        let rehearse = move || Ok((schema::rehearse(view.schema(), &files, replace)?, files));
-        let (reply, files) = self.blocking(rehearse).await?;
-        for file in files {
-            let view = self.shared.parts.reads.latest();
-            let prepare = move || schema::prepare(&view, file.text, replace).map_err(convert::of_refusal);
-            self.write(self.blocking(prepare).await?).await?;
+        let (reply, command) = self.blocking(move || schema::prepare(&view, &files, replace)).await?;
+        if let Some(command) = command {
+            self.write(command).await?;
         }
         Ok(Response::new(reply))
     }
@@ -242,7 +238,7 @@ impl admin_server::Admin for AdminService {
             }
             added += convert::index_kinds(missing).count();
             let command = index_change::prepare_add(&view, &Identity::Admin, &definition.attribute, missing);
-            commands.push(command.map_err(convert::of_refusal)?);
+            commands.push(command.map_err(|error| convert::of_refusal_at(&definition.source, error))?);
         }
         for command in commands {
             self.write(command).await?;
@@ -364,7 +360,7 @@ impl admin_server::Admin for AdminService {
         let wanted = if kinds.is_empty() {
             present
         } else {
-            convert::index_types(&IndexDefinition { attribute: attribute.clone(), kinds })?
+            convert::index_types(&IndexDefinition { source: String::new(), attribute: attribute.clone(), kinds })?
         };
         let dropped = present.without(present.without(wanted));
         if dropped.is_empty() {

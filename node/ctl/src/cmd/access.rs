@@ -94,12 +94,25 @@ enum AccessAction {
 /// # Errors
 /// The file is unreadable or has no rules, or the cluster refuses the rules.
 pub async fn set_file(connect: &ConnectArgs, file: &Path, force: bool) -> Result<u32, CtlError> {
-    let value = text_file::read(file)?;
-    if value.lines().all(|line| line.trim().is_empty() || line.starts_with('#')) {
+    let value = plain_lines(&text_file::read(file)?);
+    if value.trim().is_empty() {
         return Err(CtlError::Local(format!("{}: the file contains no rules", file.display())));
     }
     let change = Change::Set(Value { name: RULES_SETTING.to_owned(), value });
-    config::change(&mut connect.connect().await?, vec![change], force).await
+    config::change(&mut connect.connect().await?, vec![change], force).await.map_err(|error| match error {
+        CtlError::Refused(why) => CtlError::Refused(format!("{}: {why}", file.display())),
+        other => other,
+    })
+}
+
+/// Removes comment lines, and the backslashes that continue a line. Keeps the line numbers.
+pub fn plain_lines(rules: &str) -> String {
+    let lines = rules.lines().map(|line| match line.trim_end().strip_suffix('\\') {
+        _ if line.trim_start().starts_with('#') => "",
+        Some(rest) if rest.ends_with([' ', '\t']) => rest,
+        _ => line,
+    });
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 pub(crate) async fn run(args: AccessArgs) -> Result<(), CtlError> {

@@ -121,6 +121,7 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
     let mut changed = 0;
     // Indexes come first, because a unique attribute needs one.
     if !indexes.is_empty() {
+        let indexes = crate::index_lines::in_file(indexes, file);
         changed += connection.change(AddIndexesRequest { indexes }, Client::add_indexes).await?.added;
     }
     changed += change(&mut connection, changes, force).await?;

@@ -203,7 +203,7 @@ pub fn definitions(path: &Path) -> Result<Vec<IndexDefinition>, CtlError> {
     if indexes.is_empty() {
         return Err(CtlError::Local(format!("{}: the file contains no \"index ATTR TYPES\" line", path.display())));
     }
-    Ok(indexes)
+    Ok(index_lines::in_file(indexes, path))
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! `bindery schema`: shows and changes schema definitions.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use bindery_proto::admin::schema_definition::Kind;
@@ -13,6 +12,7 @@ use serde::Serialize;
 use crate::connect::{Client, ConnectArgs, Connection};
 use crate::error::CtlError;
 use crate::output::{self, Format, FormatArgs};
+use crate::text_file;
 
 /// The limit on the total size of the files in one call. Published schemas are far below 1 MiB.
 const FILES_MAX_BYTES: u64 = 4 << 20;
@@ -34,6 +34,8 @@ pub struct SchemaArgs {
 #[derive(Debug, Subcommand)]
 enum SchemaAction {
     /// Add schema files in OpenLDAP's .schema format, cn=config LDIF or subschema LDIF
+    ///
+    /// If a file has a variant of a built-in definition, that one is widened to allow both.
     #[command(after_help = "Examples:\n  bindery schema add openssh-lpk.schema\n  \
                             bindery schema add base.schema needs-base.schema    (adds nothing if either is invalid)")]
     Add {
@@ -138,8 +140,8 @@ fn printed(definition: &SchemaDefinition) -> Printed<'_> {
     Printed { kind, oid, names, shipped: *shipped, text }
 }
 
-/// Adds the definitions in `files`, replacing existing ones if `replace` is set. The node
-/// validates all files before it adds the first.
+/// Adds the definitions in `files`, replacing existing ones if `replace` is set. Either all files
+/// take effect or none.
 ///
 /// # Errors
 /// A file cannot be read, or the cluster refuses it.
@@ -151,14 +153,17 @@ pub async fn add_files(connect: &ConnectArgs, files: &[PathBuf], replace: bool) 
 
 async fn add(connect: &ConnectArgs, files: &[PathBuf], replace: bool, format: Format) -> Result<(), CtlError> {
     let reply = add_files(connect, files, replace).await?;
+    reply.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+    let widened = if reply.widened > 0 { format!(", {} widened", reply.widened) } else { String::new() };
     match format {
         Format::Json => output::json(&serde_json::json!({
             "attribute_types": reply.attribute_types,
             "object_classes": reply.object_classes,
             "present": reply.present,
+            "widened": reply.widened,
         })),
         Format::Table => output::line(&format!(
-            "{} and {} {}, {} already present",
+            "{} and {} {}, {} already present{widened}",
             output::counted(reply.attribute_types.into(), "attribute type", "attribute types"),
             output::counted(reply.object_classes.into(), "object class", "object classes"),
             if replace { "added or replaced" } else { "added" },
@@ -170,7 +175,7 @@ async fn add(connect: &ConnectArgs, files: &[PathBuf], replace: bool, format: Fo
 /// Reads schema files into memory.
 ///
 /// # Errors
-/// A file is unreadable, is not UTF-8, or exceeds the total size limit. The message names it.
+/// A file is unreadable, is not text, or exceeds the total size limit. The message names it.
 pub fn read(paths: &[PathBuf]) -> Result<Vec<File>, CtlError> {
     let mut left = FILES_MAX_BYTES;
     let mut files = Vec::with_capacity(paths.len());
@@ -181,10 +186,8 @@ pub fn read(paths: &[PathBuf]) -> Result<Vec<File>, CtlError> {
 }
 
 fn read_one(path: &Path, left: &mut u64) -> Result<File, CtlError> {
-    let mut text = String::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(*left + 1).read_to_string(&mut text));
-    let read = read.map_err(|error| CtlError::file(path, &error))? as u64;
-    *left = left.checked_sub(read).ok_or_else(|| {
+    let text = text_file::read(path)?;
+    *left = left.checked_sub(text.len() as u64).ok_or_else(|| {
         CtlError::Local(format!("{}: the schema files exceed {FILES_MAX_BYTES} bytes in total", path.display()))
     })?;
     let name = path.file_name().map_or_else(|| path.display().to_string(), |name| name.to_string_lossy().into_owned());

@@ -5,14 +5,17 @@ use std::sync::LazyLock;
 
 use bindery_directory::command::Command;
 use bindery_directory::op::{schema_add, schema_change};
-use bindery_directory::{Identity, OpError, ReadView};
-use bindery_model::schema::{AttributeType, DefinitionKind, ObjectClass, Schema};
+use bindery_directory::{Identity, ReadView};
+use bindery_model::schema::{AttributeType, DefinitionKind, Merge, MergeMode, Merged, ObjectClass, Schema, Verdict};
 use bindery_proto::admin::add_schema_request::File;
 use bindery_proto::admin::schema_definition::Kind;
 use bindery_proto::admin::{AddSchemaReply, SchemaDefinition};
 use tonic::Status;
 
 use crate::admin::convert;
+
+/// gRPC sends an error in a header, which is limited to a few KiB.
+const ERROR_LINE_CHARS: usize = 800;
 
 /// The OIDs of the built-in definitions.
 static SHIPPED: LazyLock<HashSet<String>> = LazyLock::new(|| {
@@ -35,29 +38,61 @@ pub fn definitions(schema: &Schema, name: &str) -> Result<Vec<SchemaDefinition>,
     Ok(found)
 }
 
-/// Applies `files` to a copy of the schema, and reports what they would add or replace.
-pub fn rehearse(schema: &Schema, files: &[File], replace: bool) -> Result<AddSchemaReply, Status> {
-    let mut schema = schema.clone();
+/// Returns the effect of `files`, and the command that has it unless there is nothing to do. It is
+/// a single command, so that a crash cannot leave some of the files out.
+pub fn prepare(view: &ReadView, files: &[File], replace: bool) -> Result<(AddSchemaReply, Option<Command>), Status> {
+    let mut merge = Merge::new(view.schema().as_ref().clone());
+    let mode = if replace { MergeMode::Replace } else { MergeMode::Add };
     let mut reply = AddSchemaReply::default();
-    let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+    let mut sources = Vec::new();
     for file in files {
-        let added = if replace { schema.replace_text(&file.text) } else { schema.add_text(&file.text) };
-        let added =
-            added.map_err(|error| Status::invalid_argument(format!("{}: {error}; nothing was changed", file.name)))?;
-        reply.attribute_types += count(added.attribute_types.len());
-        reply.object_classes += count(added.object_classes.len());
-        reply.present += count(added.unchanged);
+        let merged = merge.whole_file(&file.text, mode).map_err(|error| invalid(&format!("{}: {error}", file.name)))?;
+        reply.warnings.extend(merge.skipped().iter().map(|what| format!("{}: {what}", file.name)));
+        if merged.is_empty() {
+            reply.warnings.push(format!("{}: the file defines no attribute type and no object class", file.name));
+        }
+        for one in merged {
+            let source = format!("{}: line {}", file.name, one.line);
+            count(&one, &source, &mut reply);
+            sources.push((one.name, source));
+        }
     }
-    Ok(reply)
+    if let (true, Some(why)) = (sources.is_empty(), reply.warnings.last()) {
+        return Err(invalid(&format!(
+            "{why}\nuse OpenLDAP's .schema format, cn=config LDIF or subschema LDIF (entries are for \"bindery load\")"
+        )));
+    }
+    let command = match merge.changes() {
+        text if text.is_empty() => return Ok((reply, None)),
+        text if replace || reply.widened > 0 => schema_change::prepare_replace(view, &Identity::Admin, text),
+        text => schema_add::prepare(view, &Identity::Admin, text),
+    };
+    let command = command.map_err(|error| {
+        // The refusal of a replacement begins with the name of the definition.
+        let message = error.to_string();
+        let blamed = sources.iter().rfind(|(name, _)| message.split(':').next() == Some(name.as_str()));
+        convert::of_refusal_at(blamed.map_or("", |(_, source)| source.as_str()), error)
+    })?;
+    Ok((reply, Some(command)))
 }
 
-/// Returns the command that adds or replaces the definitions in one file.
-pub fn prepare(view: &ReadView, text: String, replace: bool) -> Result<Command, OpError> {
-    if replace {
-        schema_change::prepare_replace(view, &Identity::Admin, text)
-    } else {
-        schema_add::prepare(view, &Identity::Admin, text)
+fn count(merged: &Merged, source: &str, reply: &mut AddSchemaReply) {
+    let name = &merged.name;
+    reply.warnings.extend(merged.caveat.map(|caveat| format!("{source}: {name}: {caveat}")));
+    match (&merged.verdict, merged.kind) {
+        (Verdict::Present, _) => reply.present += 1,
+        (Verdict::Widened(how), _) => {
+            reply.widened += 1;
+            reply.warnings.push(format!("{source}: the built-in {name} now {how}"));
+        }
+        (_, DefinitionKind::AttributeType) => reply.attribute_types += 1,
+        (_, DefinitionKind::ObjectClass) => reply.object_classes += 1,
     }
+}
+
+fn invalid(why: &str) -> Status {
+    let lines: Vec<String> = why.lines().map(|line| line.chars().take(ERROR_LINE_CHARS).collect()).collect();
+    Status::invalid_argument(format!("{}; nothing was changed", lines.join("\n")))
 }
 
 /// Returns the command that drops the definition called `name`.
