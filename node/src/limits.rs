@@ -48,6 +48,9 @@ pub const EVICTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The idle timeout of a bound connection. Pooled connections can be idle for hours.
 pub const IDLE_BOUND: Duration = Duration::from_secs(4 * 3600);
 
+/// A search may run for this long without a turn (`ldap::lane`), after its first 64 candidates. A
+/// thousand searches that arrive at once can each take this before a login is served.
+pub const SEARCH_FREE: Duration = Duration::from_micros(50);
 /// A search yields its thread after running for this long.
 pub const SEARCH_SLICE: Duration = Duration::from_millis(4);
 /// A search of up to this many slices (about 20 ms) is not throttled, because a user may be
@@ -60,8 +63,11 @@ pub const LONG_SEARCH_PAUSES: u32 = 3;
 /// search again. While clients read slowly, `ldap::unsent` lowers it, down to
 /// [`MESSAGE_BYTES_FREE`].
 pub const SEARCH_SLICE_BYTES: usize = 256 << 10;
-/// A slice takes a new view if the search's view is older than this, so that a slow client does
-/// not prevent the reuse of disk blocks.
+/// The refresh of a sync search needs one version from start to end. It fails if it waits for this
+/// long, because that version prevents the reuse of disk blocks.
+pub const REFRESH_STALL: Duration = Duration::from_secs(30);
+/// A search gives up a view that is older than this, also while it waits for a slow client, so
+/// that it does not prevent the reuse of disk blocks.
 pub const VIEW_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// The timeout of the read barrier for a `strict` read.

@@ -95,6 +95,7 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     let certificates = Certificates::open(&config)?;
     let network = NodeNetwork::new(Protection::choose(&config, certificates.cluster.clone()), config.peers.clone());
     let descriptors = descriptors::raise();
+    tokio::spawn(crate::host::process::report_overruns(config.memory_bytes));
     let mut listeners = Vec::new();
     for listener in &config.ldap_listen {
         // Listen before forming a cluster, so that a port conflict leaves no state behind.

@@ -89,7 +89,10 @@ pub async fn serve(
     let over_socket = tonic::service::Routes::new(admin(&shared, &logins, Listener::Socket));
     let incoming = incoming::incoming(listener, network, stop.clone());
     let tcp = server().add_routes(over_tcp).serve_with_incoming_shutdown(incoming, stopped(stop.clone()));
-    let incoming = tokio_stream::wrappers::UnixListenerStream::new(socket);
+    let incoming = futures_util::stream::unfold(socket, |socket| async move {
+        let (stream, _) = crate::net::accept::patiently("the administration socket", || socket.accept()).await;
+        Some((std::io::Result::Ok(stream), socket))
+    });
     let unix = server().add_routes(over_socket).serve_with_incoming_shutdown(incoming, stopped(stop.clone()));
     Ok(vec![
         tokio::spawn(until_stopped("gRPC", tcp, stop.clone())),

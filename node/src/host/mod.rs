@@ -5,6 +5,7 @@
 //! * Files: `disk` measures space, `lock` locks the data directory, `work_folder` holds temporary
 //!   files, and `descriptors` raises the limit on open files.
 //! * Processor: `background` runs low-priority threads, and `process` reports resource usage.
+//! * The log: `repeats` limits the rate of a line.
 
 pub mod background;
 pub mod descriptors;
@@ -13,5 +14,6 @@ pub mod lock;
 pub mod memory;
 pub mod memory_limit;
 pub mod process;
+pub mod repeats;
 pub mod units;
 pub mod work_folder;

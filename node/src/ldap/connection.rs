@@ -8,9 +8,11 @@ use bindery_directory::{Identity, PlanMemo, ReadLevel, ReadView};
 use bindery_model::schema::Schema;
 
 use super::controls::RequestControls;
+use super::lane::Turn;
 use super::link::Link;
 use super::respond::Answer;
 use super::server::Server;
+use crate::host::repeats::Repeats;
 use crate::limits;
 use crate::observe::activity::operations::Operation;
 use crate::observe::activity::{self, OpenConnection, SearchCost};
@@ -30,6 +32,8 @@ pub struct Connection {
     pub(super) output: Vec<u8>,
     /// The cookie of the last page sent, and what the next page can reuse.
     pub(super) paged_memo: Option<(Vec<u8>, PlanMemo)>,
+    /// Held only while a slice of a search runs.
+    pub(super) turn: Option<Turn>,
     /// The log index of this connection's last acknowledged write. Later reads must include it.
     own_write: u64,
     /// A cached view, valid for all requests that arrived before its read barrier began.
@@ -47,6 +51,7 @@ impl Connection {
             must_change: false,
             output: Vec::new(),
             paged_memo: None,
+            turn: None,
             own_write: 0,
             read: None,
             began: Instant::now(),
@@ -95,6 +100,25 @@ impl Connection {
     /// Returns the password pool, set to queue under this client's address.
     pub(super) fn passwords(&self) -> Passwords {
         self.server.passwords.of(self.link.peer.map(|peer| peer.ip()))
+    }
+
+    /// Returns what the connections of one client have in common: the address and the account.
+    pub(super) fn client(&self) -> (Option<std::net::IpAddr>, Option<u64>) {
+        let account = match self.identity {
+            Identity::Anonymous => None,
+            Identity::Admin => Some(0),
+            Identity::User { id, .. } => Some(id),
+        };
+        (self.link.peer.map(|peer| peer.ip()), account)
+    }
+
+    /// Logs why the node closes this connection.
+    pub(super) fn log_closing(&self, why: impl std::fmt::Display) {
+        static CLOSED: Repeats = Repeats::none();
+        if let Some(times) = CLOSED.due() {
+            let peer = self.link.peer.map(tracing::field::display);
+            tracing::info!(connection = self.open.number, peer, times, "closing an LDAP connection: {why}");
+        }
     }
 
     pub fn is_anonymous(&self) -> bool {

@@ -2,6 +2,7 @@
 //! response.
 
 use bindery_directory::Identity;
+use bindery_directory::command::Command;
 use bindery_wire::Control;
 use bindery_wire::limits::Limits;
 use bindery_wire::message::RequestMessage;
@@ -22,6 +23,8 @@ use crate::observe::activity::operations::Operation;
 pub enum Step {
     /// The response, if the request has one, is in the output buffer.
     Answered,
+    /// The session must finish this write. It no longer needs the request, which may be large.
+    Write(Box<PreparedWrite>),
     /// A search has started, and the session must run it.
     Search(op::search::Started),
     /// The client has requested StartTLS with this message id, and the session must respond.
@@ -37,7 +40,11 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
     let message = match RequestMessage::decode(bytes, &Limits::DEFAULT) {
         Ok(message) => message,
         Err(error) => {
-            return if respond::unreadable(&mut connection.output, &error) { Step::Answered } else { Step::Disconnect };
+            if respond::unreadable(&mut connection.output, &error) {
+                return Step::Answered;
+            }
+            connection.log_closing(error);
+            return Step::Disconnect;
         }
     };
     let id = message.id;
@@ -54,13 +61,13 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
     if let Request::Extended(request) = &message.request
         && request.name == START_TLS.as_bytes()
     {
-        return Step::StartTls(id);
+        return match RequestControls::recognise(&message.controls, message.request.tag()) {
+            Ok(_) => Step::StartTls(id),
+            Err(answer) => refuse(connection, &message, &answer, false),
+        };
     }
     if let Err(answer) = connection.link.check(&message.request) {
-        if let Some(tag) = message.request.tag().response() {
-            respond::result(&mut connection.output, id, tag, &answer);
-        }
-        return Step::Answered;
+        return refuse(connection, &message, &answer, false);
     }
     let controls = match RequestControls::recognise(&message.controls, message.request.tag()) {
         Ok(controls) => controls,
@@ -84,12 +91,16 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
         // Requests are served in order, so the target operation has already ended.
         Request::Abandon(_) => return Step::Answered,
         Request::Compare(request) => (ResponseTag::Compare, op::compare::compare(connection, request, &controls).await),
-        Request::Add(request) => (ResponseTag::Add, Box::pin(op::add::add(connection, request, &controls)).await),
+        Request::Add(request) => {
+            let prepared = Box::pin(op::add::add(connection, request, &controls)).await;
+            return PreparedWrite::step(connection, &message, ResponseTag::Add, controls, prepared);
+        }
         Request::Delete(request) => {
             (ResponseTag::Delete, Box::pin(op::delete::delete(connection, request, &controls)).await)
         }
         Request::Modify(request) => {
-            (ResponseTag::Modify, Box::pin(op::modify::modify(connection, request, &controls)).await)
+            let prepared = Box::pin(op::modify::modify(connection, request, &controls)).await;
+            return PreparedWrite::step(connection, &message, ResponseTag::Modify, controls, prepared);
         }
         Request::ModifyDn(request) => {
             (ResponseTag::ModifyDn, Box::pin(op::modify_dn::modify_dn(connection, request, &controls)).await)
@@ -105,14 +116,59 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
             return Step::Answered;
         }
     };
+    conclude(connection, id, tag, &controls, &answer, || activity::describe(&message.request));
+    Step::Answered
+}
+
+/// An add or modify after its early checks.
+pub struct PreparedWrite {
+    id: i32,
+    tag: ResponseTag,
+    controls: RequestControls,
+    command: Result<Command, Answer>,
+    /// The text for the access log, if that is on.
+    what: Option<String>,
+}
+
+impl PreparedWrite {
+    fn step(
+        connection: &Connection,
+        message: &RequestMessage<'_>,
+        tag: ResponseTag,
+        controls: RequestControls,
+        command: Result<Command, Answer>,
+    ) -> Step {
+        let what =
+            connection.server.activity.logs(Operation::answered_by(tag)).then(|| activity::describe(&message.request));
+        Step::Write(Box::new(PreparedWrite { id: message.id, tag, controls, command, what }))
+    }
+
+    /// Replicates the command and appends the response.
+    pub async fn finish(self, connection: &mut Connection) {
+        let answer = match self.command {
+            Ok(command) => op::write::answer_write(connection, command, &self.controls).await,
+            Err(answer) => answer,
+        };
+        conclude(connection, self.id, self.tag, &self.controls, &answer, || self.what.unwrap_or_default());
+    }
+}
+
+/// Appends the response with its controls, and records the request.
+fn conclude(
+    connection: &mut Connection,
+    id: i32,
+    tag: ResponseTag,
+    controls: &RequestControls,
+    answer: &Answer,
+    what: impl FnOnce() -> String,
+) {
     let policy_control = answer.password_control(controls.password_policy, tag);
     let policy_control = policy_control.iter().map(|(oid, value)| Control::new(oid).with_value(value));
-    let copy_control = connection.copy_used(&controls).then(|| Control::new(control::COPY_USED));
+    let copy_control = connection.copy_used(controls).then(|| Control::new(control::COPY_USED));
     let response_controls: Vec<Control<'_>> = policy_control.chain(copy_control).collect();
-    respond::result_with(&mut connection.output, id, tag, &answer, &response_controls);
+    respond::result_with(&mut connection.output, id, tag, answer, &response_controls);
     connection.must_change = connection.must_change && connection.password_is_reset();
-    connection.answered(Operation::answered_by(tag), &answer, None, |_| activity::describe(&message.request));
-    Step::Answered
+    connection.answered(Operation::answered_by(tag), answer, None, |_| what());
 }
 
 /// Responds to a request without performing it.

@@ -1,15 +1,30 @@
 //! Throttles long searches in favour of short requests.
 //!
+//! A search that outlasts [`limits::SEARCH_FREE`] needs a [`Turn`] for each slice. There is one
+//! turn per core, so the other threads stay free for short requests. Each client has only as many
+//! places in the queue for turns, so its thousand searches delay others no more than a few do.
+//!
 //! A login rarely depends on a long search. While other requests arrive, a long search therefore
 //! pauses after each slice for a multiple of the slice's duration. The pauses are serialised, so
 //! more searches do not get more CPU time. On an otherwise idle node, they run without pausing.
 
+use std::hash::{BuildHasher, Hash, RandomState};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits;
+
+/// Clients are hashed into this many groups. Few run costly searches at once, so they rarely meet.
+const CLIENT_GROUPS: usize = 1024;
+
+/// The right to run one slice.
+pub(super) struct Turn {
+    _place: OwnedSemaphorePermit,
+    _core: OwnedSemaphorePermit,
+}
 
 /// The queue in which all long searches take turns.
 pub(super) struct Lane {
@@ -17,11 +32,33 @@ pub(super) struct Lane {
     begun: AtomicU64,
     /// Held while one long search pauses.
     pausing: Semaphore,
+    cores: Arc<Semaphore>,
+    /// The places of each group of clients in the queues for `cores` and `pausing`.
+    places: Vec<Arc<Semaphore>>,
+    hasher: RandomState,
 }
 
 impl Lane {
-    pub(super) fn new() -> Lane {
-        Lane { begun: AtomicU64::new(0), pausing: Semaphore::new(1) }
+    pub(super) fn new(cores: usize) -> Lane {
+        let permits = || Arc::new(Semaphore::new(cores));
+        let places = std::iter::repeat_with(permits).take(CLIENT_GROUPS).collect();
+        Lane {
+            begun: AtomicU64::new(0),
+            pausing: Semaphore::new(1),
+            cores: permits(),
+            places,
+            hasher: RandomState::new(),
+        }
+    }
+
+    fn places(&self, client: impl Hash) -> Arc<Semaphore> {
+        self.places[self.hasher.hash_one(client) as usize % CLIENT_GROUPS].clone()
+    }
+
+    /// Takes a turn if nobody has to wait for it.
+    pub(super) fn try_turn(&self, client: impl Hash) -> Option<Turn> {
+        let _place = self.places(client).try_acquire_owned().ok()?;
+        Some(Turn { _place, _core: self.cores.clone().try_acquire_owned().ok()? })
     }
 
     /// Counts the start of a request.
@@ -34,15 +71,21 @@ impl Lane {
         self.begun.load(Ordering::Relaxed)
     }
 
-    /// Waits for a long search's next turn. `ran` is the duration of its last slice, and `begun`
-    /// is the value of [`Lane::begun`] before that slice.
-    pub(super) async fn turn(&self, ran: Duration, begun: u64) {
-        if self.begun() == begun {
-            tokio::task::yield_now().await;
-            return;
+    /// Returns how long a long search must pause. `ran` is the duration of its last slice, and
+    /// `begun` is the value of [`Lane::begun`] before that slice.
+    pub(super) fn pause(&self, ran: Duration, begun: u64) -> Duration {
+        if self.begun() == begun { Duration::ZERO } else { ran.min(limits::SEARCH_SLICE) * limits::LONG_SEARCH_PAUSES }
+    }
+
+    /// Pauses, and then waits for a turn.
+    pub(super) async fn turn(&self, client: impl Hash, pause: Duration) -> Turn {
+        const OPEN: &str = "the semaphores are never closed";
+        let _place = self.places(client).acquire_owned().await.expect(OPEN);
+        if !pause.is_zero() {
+            let _pausing = self.pausing.acquire().await.expect(OPEN);
+            tokio::time::sleep(pause).await;
         }
-        let _pausing = self.pausing.acquire().await.expect("the semaphore is never closed");
-        tokio::time::sleep(ran.min(limits::SEARCH_SLICE) * limits::LONG_SEARCH_PAUSES).await;
+        Turn { _place, _core: self.cores.clone().acquire_owned().await.expect(OPEN) }
     }
 }
 
@@ -55,7 +98,7 @@ mod tests {
 
     /// Times concurrent searches of ten slices each, with or without other requests in between.
     async fn elapsed(searches: u32, others: bool) -> Duration {
-        let lane = Lane::new();
+        let lane = Lane::new(2);
         let started = Instant::now();
         let one = || async {
             for _ in 0..SLICES {
@@ -63,11 +106,24 @@ mod tests {
                 if others {
                     lane.count();
                 }
-                lane.turn(limits::SEARCH_SLICE, begun).await;
+                lane.turn("client", lane.pause(limits::SEARCH_SLICE, begun)).await;
             }
         };
         futures_util::future::join_all((0..searches).map(|_| one())).await;
         started.elapsed()
+    }
+
+    #[test]
+    fn a_crowd_of_one_client_does_not_hold_up_another() {
+        use futures_util::FutureExt;
+        let lane = Lane::new(1);
+        let other = (1..).find(|other| !Arc::ptr_eq(&lane.places(other), &lane.places(0))).unwrap();
+        let running = lane.try_turn(0).unwrap();
+        let mut waiting = [0, 0, 0, other].map(|client| Box::pin(lane.turn(client, Duration::ZERO)));
+        assert!(waiting.iter_mut().all(|turn| turn.now_or_never().is_none()));
+        drop(running);
+        let turns = waiting.each_mut().map(|turn| turn.now_or_never());
+        assert_eq!(turns.map(|turn| turn.is_some()), [false, false, false, true]);
     }
 
     #[tokio::test]

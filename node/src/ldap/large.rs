@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use bindery_directory::ReadView;
+use bindery_store::Loan;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The pool counts in units of this size, because a semaphore request is limited to a `u32`.
@@ -26,9 +28,17 @@ const MODERATE_SHARE: usize = 8;
 pub struct LargePermit {
     _permit: OwnedSemaphorePermit,
     bytes: usize,
+    /// What the pool lacks for an oversized message.
+    missing_bytes: usize,
+    _loan: Option<Loan>,
 }
 
 impl LargePermit {
+    /// Takes what the pool lacks from the page cache.
+    pub fn borrowing(self, view: &ReadView) -> LargePermit {
+        LargePermit { _loan: view.store().lend(self.missing_bytes), ..self }
+    }
+
     /// Returns the size of the message that the permit covers.
     pub fn bytes(&self) -> usize {
         self.bytes
@@ -78,7 +88,8 @@ impl LargeMessages {
         let units = (bytes.saturating_mul(copies) / UNIT_BYTES).clamp(1, pool.units_max);
         let units = u32::try_from(units).expect("a pool has at most 2^32 units");
         let permit = pool.units.clone().acquire_many_owned(units).await.expect("the semaphore is never closed");
-        LargePermit { _permit: permit, bytes }
+        let missing_bytes = bytes.saturating_mul(copies).saturating_sub(pool.units_max * UNIT_BYTES);
+        LargePermit { _permit: permit, bytes, missing_bytes, _loan: None }
     }
 }
 

@@ -3,7 +3,6 @@
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::runtime::Handle;
@@ -14,12 +13,10 @@ use super::proxy;
 use super::server::Server;
 use super::session::Session;
 use crate::config::ldap::{Endpoint, LdapListener};
+use crate::host::repeats::Repeats;
 use crate::limits;
+use crate::net::accept;
 use crate::net::transport::Transport;
-
-/// The delay after a failed accept (usually for lack of descriptors), so that the loop does not
-/// spin.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Any local user may open the socket, because clients still have to bind.
 const SOCKET_MODE: u32 = 0o666;
@@ -105,38 +102,31 @@ pub fn serve(
 
 async fn accept_loop(server: Arc<Server>, listening: Listening, mut stop: watch::Receiver<bool>) {
     loop {
-        let accepted = tokio::select! {
-            accepted = listening.socket.accept() => accepted,
+        let admit =
+            async { (accept::patiently("LDAP", || listening.socket.accept()).await, server.connection_permit().await) };
+        let (transport, permit) = tokio::select! {
+            admitted = admit => admitted,
             _ = stop.wait_for(|stop| *stop) => return,
         };
-        match accepted {
-            Ok(transport) => {
-                let permit = tokio::select! {
-                    permit = server.connection_permit() => permit,
-                    _ = stop.wait_for(|stop| *stop) => return,
-                };
-                let (server, listener, stop) = (server.clone(), listening.listener.clone(), stop.clone());
-                tokio::spawn(async move {
-                    let peer = transport.peer();
-                    let beginning = begin(&server, &listener, transport);
-                    match server.idle.wait(false, limits::IDLE_ANONYMOUS, beginning).await {
-                        Some(Ok((transport, link))) => {
-                            Session::new(server, transport, link).run(stop).await;
-                            tracing::debug!(?peer, "connection closed");
-                        }
-                        Some(Err(error)) => tracing::info!(?peer, "{listener}: {error}"),
-                        None => {
-                            tracing::info!(?peer, "{listener}: evicted a stalled connection to admit another client")
-                        }
+        let (server, listener, stop) = (server.clone(), listening.listener.clone(), stop.clone());
+        tokio::spawn(async move {
+            static FAILURES: Repeats = Repeats::none();
+            let peer = transport.peer();
+            let beginning = begin(&server, &listener, transport);
+            let evicted = || Err(std::io::Error::other("evicted a stalled connection to admit another client"));
+            match server.idle.wait(false, limits::IDLE_ANONYMOUS, beginning).await.unwrap_or_else(evicted) {
+                Ok((transport, link)) => {
+                    Session::new(server, transport, link).run(stop).await;
+                    tracing::debug!(?peer, "connection closed");
+                }
+                Err(error) => {
+                    if let Some(times) = FAILURES.due() {
+                        tracing::info!(?peer, times, "{listener}: {error}");
                     }
-                    drop(permit);
-                });
+                }
             }
-            Err(error) => {
-                tracing::warn!(%error, "accept failed; if it says too many open files, raise the limit (ulimit -n)");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+            drop(permit);
+        });
     }
 }
 
@@ -149,7 +139,10 @@ async fn begin(server: &Server, listener: &LdapListener, transport: Transport) -
     // The session batches its responses, so Nagle's algorithm would only add latency.
     stream.set_nodelay(true)?;
     rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
-    rustix::net::sockopt::set_tcp_keepidle(&stream, limits::KEEPALIVE_IDLE)?;
+    // The system's `tcp_keepalive_time` holds if it is shorter.
+    if rustix::net::sockopt::tcp_keepidle(&stream)? > limits::KEEPALIVE_IDLE {
+        rustix::net::sockopt::set_tcp_keepidle(&stream, limits::KEEPALIVE_IDLE)?;
+    }
     if peer.is_some_and(|peer| listener.proxies.iter().any(|subnet| subnet.contains(peer.ip()))) {
         let header = tokio::time::timeout(limits::HANDSHAKE, proxy::read(&mut stream)).await;
         let client = header.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))?;

@@ -15,6 +15,7 @@ use super::idle::IdleConnections;
 use super::lane::Lane;
 use super::large::LargeMessages;
 use super::unsent::Unsent;
+use crate::host::repeats::Repeats;
 use crate::limits;
 use crate::observe::activity::Activity;
 use crate::password::Passwords;
@@ -62,6 +63,7 @@ pub struct Server {
     pub(super) insecure: bool,
     pub(super) idle: IdleConnections,
     connections: Arc<Semaphore>,
+    connections_max: usize,
     root_dse: ServerAttributes,
 }
 
@@ -74,11 +76,12 @@ impl Server {
             writes,
             passwords,
             activity,
-            lane: Lane::new(),
+            lane: Lane::new(std::thread::available_parallelism().map_or(1, usize::from)),
             large: LargeMessages::new(parts.large_messages_bytes),
             unsent: Unsent::new(parts.unsent_bytes),
             idle: IdleConnections::default(),
             connections: Arc::new(Semaphore::new(connections)),
+            connections_max: connections,
             root_dse: server_attributes(tls.is_some()),
             tls,
             insecure,
@@ -91,6 +94,14 @@ impl Server {
         loop {
             if let Ok(permit) = tokio::time::timeout(limits::EVICTION_INTERVAL, &mut permit).await {
                 return permit.expect("the semaphore is never closed");
+            }
+            static FULL: Repeats = Repeats::none();
+            if FULL.due().is_some() {
+                tracing::warn!(
+                    "all {} LDAP connections are in use, so idle ones are closed; more memory allows up to {}, and more nodes share the clients",
+                    self.connections_max,
+                    limits::CONNECTIONS
+                );
             }
             self.idle.evict();
         }

@@ -1,7 +1,8 @@
 //! Connection handling that several listeners share.
 //!
 //! `transport` is a client's stream, with or without TLS. `lobby` limits the number of
-//! unauthenticated connections.
+//! unauthenticated connections. `accept` waits out a lack of file descriptors.
 
+pub mod accept;
 pub mod lobby;
 pub mod transport;

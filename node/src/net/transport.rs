@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use futures_util::FutureExt;
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::server::TlsStream;
@@ -25,6 +26,16 @@ impl Transport {
             Transport::Unix(_) => None,
             Transport::Tls(stream) => stream.get_ref().0.peer_addr().ok(),
         }
+    }
+
+    /// Returns whether the client has closed its side, even if unread input remains.
+    pub fn is_closed(&self) -> bool {
+        let ready = match self {
+            Transport::Tcp(stream) => stream.ready(Interest::READABLE).now_or_never(),
+            Transport::Unix(stream) => stream.ready(Interest::READABLE).now_or_never(),
+            Transport::Tls(stream) => stream.get_ref().0.ready(Interest::READABLE).now_or_never(),
+        };
+        ready.is_some_and(|ready| ready.map_or(true, |ready| ready.is_read_closed()))
     }
 
     /// Returns the client's certificate, if it presented one. The handshake has verified it.

@@ -25,14 +25,13 @@ use tokio::task::JoinHandle;
 
 use super::metrics::Sources;
 use super::readiness::{read_obstacles, write_obstacles};
+use crate::net::accept;
 use crate::net::lobby::Lobby;
 
 /// The size limit for the request line and headers. A probe sends a few hundred bytes.
 const HEAD_BYTES: usize = 8 << 10;
 /// How long a client may take to send a request. This also closes idle keep-alive connections.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// The pause after a failed accept, so that the loop does not spin.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The maximum number of concurrent connections. Probes only arrive every few seconds.
 const CONNECTIONS_MAX: usize = 64;
 
@@ -60,26 +59,20 @@ pub async fn serve(
     Ok(tokio::spawn(async move {
         let lobby = Lobby::new(CONNECTIONS_MAX);
         loop {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
+            let (stream, _) = tokio::select! {
+                accepted = accept::patiently("HTTP", || listener.accept()) => accepted,
                 _ = stop.wait_for(|stop| *stop) => return,
             };
-            if let Err(error) = &accepted {
-                tracing::warn!(%error, "an HTTP connection was not accepted");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-            if let Ok((stream, _)) = accepted {
-                let (sources, mut stop, seat) = (sources.clone(), stop.clone(), lobby.enter());
-                tokio::spawn(async move {
-                    tokio::select! {
-                        () = handle_connection(stream, sources) => {}
-                        _ = stop.wait_for(|stop| *stop) => {}
-                        () = seat.displaced() => {}
-                    }
-                });
-                // Let the new task answer its probe before a burst of connections can evict it.
-                tokio::task::yield_now().await;
-            }
+            let (sources, mut stop, seat) = (sources.clone(), stop.clone(), lobby.enter());
+            tokio::spawn(async move {
+                tokio::select! {
+                    () = handle_connection(stream, sources) => {}
+                    _ = stop.wait_for(|stop| *stop) => {}
+                    () = seat.displaced() => {}
+                }
+            });
+            // Let the new task answer its probe before a burst of connections can evict it.
+            tokio::task::yield_now().await;
         }
     }))
 }

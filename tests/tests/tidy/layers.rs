@@ -12,7 +12,8 @@ const LAYERS: &[(&str, &[&str])] = &[
         "node",
         &[
             "error limits",
-            "host net password",
+            "host",
+            "net password",
             "config",
             "tls",
             "replica",

@@ -13,14 +13,13 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 
+use crate::net::accept;
 use crate::net::lobby::{Lobby, Seat};
 use crate::net::transport::Transport;
 use crate::tls::revocation::Presented;
 use crate::tls::severable::Severable;
 use crate::tls::{NodeNetwork, Protection, local_user};
 
-/// The pause after a failed accept, so that the loop does not spin.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// A handshake takes milliseconds. Idle connections must not lock other nodes out for long.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of concurrent handshakes, each of which uses up to 17 KiB. A cluster has few
@@ -86,17 +85,9 @@ pub fn incoming(
         let (handshakes, lobby) = (Lobby::new(HANDSHAKES_MAX), Lobby::new(UNAUTHENTICATED_MAX));
         let refusals = Arc::new(Refusals::default());
         loop {
-            let next = tokio::select! {
-                next = listener.accept() => next,
+            let (stream, address) = tokio::select! {
+                next = accept::patiently("gRPC", || listener.accept()) => next,
                 _ = stop.wait_for(|stop| *stop) => return,
-            };
-            let (stream, address) = match next {
-                Ok(next) => next,
-                Err(error) => {
-                    tracing::warn!(%error, "gRPC: accept failed");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                    continue;
-                }
             };
             let (network, lobby, accepted) = (network.clone(), lobby.clone(), accepted.clone());
             let (refusals, seat) = (refusals.clone(), handshakes.enter());

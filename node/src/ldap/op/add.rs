@@ -7,23 +7,17 @@ use bindery_wire::request::AddRequest;
 
 use super::password;
 use super::request::{check_values, description_text, dn_text, require_here};
-use super::write::answer_write;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
 
-/// Adds an entry.
-pub async fn add(connection: &mut Connection, request: &AddRequest<'_>, controls: &RequestControls) -> Answer {
-    if let Err(answer) = require_here(connection, request.dn, controls) {
-        return answer;
-    }
-    match prepare(connection, request).await {
-        Ok(command) => answer_write(connection, command, controls).await,
-        Err(answer) => answer,
-    }
-}
-
-async fn prepare(connection: &Connection, request: &AddRequest<'_>) -> Result<Command, Answer> {
+/// Builds the command that adds an entry.
+pub async fn add(
+    connection: &mut Connection,
+    request: &AddRequest<'_>,
+    controls: &RequestControls,
+) -> Result<Command, Answer> {
+    require_here(connection, request.dn, controls)?;
     let reads = &connection.server.reads;
     let mut view = reads.latest();
     if connection.identity != Identity::Admin && view.settings().in_force().checks_added_content {

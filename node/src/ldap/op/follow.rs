@@ -3,7 +3,7 @@
 //! A follower holds only its position in the history, so a slow client queues nothing on the node.
 //! The refresh runs on one version, and its cookie names that version.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bindery_directory::history::{Mark, Position};
 use bindery_directory::{Deref, OpError, ReadView, Scope, SearchItem, SearchOutcome, Update};
@@ -124,6 +124,7 @@ impl Follower {
         match self.stage {
             Stage::Persist if self.position < history.floor => return Err(Answer::refresh_required()),
             Stage::Persist => view.require_bound(&connection.identity)?,
+            _ if self.view.is_none() => return Err(Answer::unavailable("the refresh stalled; start it again")),
             _ if self.query.is_late(began) => return Err(Answer::time_limit()),
             _ => {}
         }
@@ -257,6 +258,12 @@ impl Follower {
 }
 
 impl Sliced for Follower {
+    const WAIT_WITH_VIEW: Duration = limits::REFRESH_STALL;
+
+    fn release_view(&mut self) {
+        self.view = None;
+    }
+
     fn query(&mut self) -> &mut Query {
         &mut self.query
     }

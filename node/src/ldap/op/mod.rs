@@ -15,4 +15,4 @@ pub mod password;
 pub mod query;
 mod request;
 pub mod search;
-mod write;
+pub mod write;

@@ -1,35 +1,23 @@
 //! Modify (RFC 4511 4.6, RFC 4525).
 
-use bindery_directory::ReadView;
 use bindery_directory::command::{ChangeKind, Command};
 use bindery_directory::op::modify;
 use bindery_wire::request::{ChangeOperation, ModifyRequest};
 
 use super::password;
 use super::request::{check_values, description_text, dn_text, require_here};
-use super::write::answer_write;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
 
-/// Changes an entry's attributes.
-pub async fn modify(connection: &mut Connection, request: &ModifyRequest<'_>, controls: &RequestControls) -> Answer {
-    if let Err(answer) = require_here(connection, request.dn, controls) {
-        return answer;
-    }
-    let view = connection.server.reads.latest();
-    match prepare(connection, &view, request, controls).await {
-        Ok(command) => answer_write(connection, command, controls).await,
-        Err(answer) => answer,
-    }
-}
-
-async fn prepare(
+/// Builds the command that changes an entry's attributes.
+pub async fn modify(
     connection: &mut Connection,
-    view: &ReadView,
     request: &ModifyRequest<'_>,
     controls: &RequestControls,
 ) -> Result<Command, Answer> {
+    require_here(connection, request.dn, controls)?;
+    let view = &connection.server.reads.latest();
     check_values(request.changes.iter().map(|change| change.modification.values.len()))?;
     let mut changes = Vec::with_capacity(request.changes.len());
     for change in request.changes.iter() {

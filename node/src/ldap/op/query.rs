@@ -1,6 +1,6 @@
 //! The part that all kinds of search share: the request, its limits and its progress.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bindery_directory::{
     Check, Deref, Flow, OpError, PlanMemo, ReadView, Scope, SearchItem, SearchOutcome, SearchRequest,
@@ -35,7 +35,22 @@ impl Slice {
 
 /// A search that the session runs slice by slice.
 pub trait Sliced {
+    /// How long the search may keep its version while it waits.
+    const WAIT_WITH_VIEW: Duration;
+
     fn query(&mut self) -> &mut Query;
+
+    fn release_view(&mut self);
+
+    /// Awaits `event`, and releases the search's version if that takes long.
+    async fn wait<T>(&mut self, event: impl Future<Output = T>) -> T {
+        let mut event = std::pin::pin!(event);
+        if let Ok(done) = tokio::time::timeout(Self::WAIT_WITH_VIEW, &mut event).await {
+            return done;
+        }
+        self.release_view();
+        event.await
+    }
 
     /// Appends results to the output until the search ends, the buffer is full or it is time to
     /// yield.
@@ -112,12 +127,19 @@ impl Query {
         // Each slice reads the indexes again. Run for at least as long as that took, or the search
         // would hardly make progress.
         let mut first_check = None;
+        let client = connection.client();
+        let mut has_turn = || {
+            connection.turn = connection.turn.take().or_else(|| connection.server.lane.try_turn(client));
+            connection.turn.is_some()
+        };
         let mut check = || {
             let now = Instant::now();
             let since = *first_check.get_or_insert(now);
             if self.is_late(now) {
                 Check::TimeUp
-            } else if now - since >= limits::SEARCH_SLICE.max(since - began) {
+            } else if now - since >= limits::SEARCH_SLICE.max(since - began)
+                || (now - since >= limits::SEARCH_FREE && !has_turn())
+            {
                 Check::Pause
             } else {
                 Check::Continue

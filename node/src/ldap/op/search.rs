@@ -33,7 +33,8 @@ pub enum Started {
 /// An ordinary search in progress.
 pub struct RunningSearch {
     query: Query,
-    view: ReadView,
+    /// `None` after a long wait.
+    view: Option<ReadView>,
     view_taken: Instant,
     /// The response must tell the client that the view may be stale.
     copy_used: bool,
@@ -137,12 +138,18 @@ pub async fn start(
         }
         _ => {
             let copy_used = connection.copy_used(controls);
-            Ok(Started::Search(Box::new(RunningSearch { query, view, view_taken: now, copy_used, page })))
+            Ok(Started::Search(Box::new(RunningSearch { query, view: Some(view), view_taken: now, copy_used, page })))
         }
     }
 }
 
 impl Sliced for RunningSearch {
+    const WAIT_WITH_VIEW: Duration = limits::VIEW_AGE_MAX;
+
+    fn release_view(&mut self) {
+        self.view = None;
+    }
+
     fn query(&mut self) -> &mut Query {
         &mut self.query
     }
@@ -164,7 +171,7 @@ impl Sliced for RunningSearch {
             return self.finish(connection, &Answer::time_limit(), None);
         }
         if began - self.view_taken > limits::VIEW_AGE_MAX {
-            self.view = connection.server.reads.latest();
+            self.view = None;
             self.view_taken = began;
         }
         match self.run(connection, began) {
@@ -191,9 +198,9 @@ impl RunningSearch {
     fn run(&mut self, connection: &mut Connection, began: Instant) -> Result<SearchOutcome, OpError> {
         let (message_id, before) = (self.query.message_id, self.query.cost.entries);
         let page_size = self.page.as_ref().map(|page| page.left);
-        let outcome = self
-            .query
-            .run(connection, &self.view, began, page_size, |output, _, item| write_item(output, message_id, item));
+        let view = self.view.get_or_insert_with(|| connection.server.reads.latest());
+        let outcome =
+            self.query.run(connection, view, began, page_size, |output, _, item| write_item(output, message_id, item));
         let sent = u32::try_from(self.query.cost.entries - before).unwrap_or(u32::MAX);
         if let Some(page) = &mut self.page {
             page.left = page.left.saturating_sub(sent);
@@ -214,11 +221,12 @@ impl RunningSearch {
         let selection = self.query.selection();
         let server = connection.server.root_dse();
         let output = &mut connection.output;
-        let message_id = self.query.message_id;
+        let (message_id, mut sent) = (self.query.message_id, 0);
         let mut sink = |item: SearchItem<'_>| {
             write_item(output, message_id, &item);
+            sent += 1;
         };
-        let outcome = self.view.root_dse(
+        let outcome = self.view.get_or_insert_with(|| connection.server.reads.latest()).root_dse(
             &self.query.filter,
             &selection,
             self.query.types_only,
@@ -226,6 +234,7 @@ impl RunningSearch {
             &connection.identity,
             &mut sink,
         );
+        self.query.count(sent);
         let cookie = self.page.is_some().then(Vec::new);
         match outcome {
             Ok(()) => self.finish(connection, &Answer::success(), cookie),

@@ -4,17 +4,20 @@
 //! responses together. A long search runs in slices. Between slices, the session flushes results,
 //! checks for Abandon and Unbind, and yields to other tasks.
 
+mod search;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bindery_wire::frame;
+use bindery_wire::oid::extended::START_TLS;
 use futures_util::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 
 use super::connection::Connection;
 use super::dispatch::{self, Step};
-use super::large::{LargePermit, RECEIVED_COPIES, SENT_COPIES};
+use super::large::{LargePermit, RECEIVED_COPIES};
 use super::link::Link;
 use super::op::follow::Follower;
 use super::op::query::{Slice, Sliced};
@@ -23,6 +26,7 @@ use super::respond::{self, Answer};
 use super::server::Server;
 use crate::limits;
 use crate::net::transport::Transport;
+use crate::observe::activity::operations::Operation;
 
 /// How much input the session buffers during a search. The rest stays in the socket.
 const LOOKAHEAD_BYTES: usize = 32 << 10;
@@ -96,6 +100,9 @@ impl Session {
             };
             match read {
                 Some(Ok(())) => {}
+                Some(Err(End::Stalled)) if self.incoming.is_some() => {
+                    return self.connection.log_closing("a large request arrives too slowly");
+                }
                 Some(Err(_)) => return,
                 // Send no Notice of Disconnection. libldap would report it as the response to the
                 // next request, and applications reconnect only after "server down".
@@ -116,7 +123,6 @@ impl Session {
     /// that RFC 4513 3.1.2 leaves to the server.
     async fn start_tls(self) -> Option<Session> {
         let Session { stream, mut connection, .. } = self;
-        let peer = stream.peer();
         let (Transport::Tcp(stream), Some(tls)) = (stream, &connection.server.tls) else { return None };
         match tls.accept(stream).await {
             Ok(stream) => {
@@ -133,7 +139,7 @@ impl Session {
                 })
             }
             Err(error) => {
-                tracing::info!(?peer, "StartTLS: {error}");
+                connection.log_closing(format_args!("StartTLS: {error}"));
                 None
             }
         }
@@ -172,6 +178,12 @@ impl Session {
                 Ok(Some(length)) => length,
                 Ok(None) => break,
                 Err(error) => {
+                    let advice = match error {
+                        frame::FrameError::TooLarge { .. } if self.connection.is_anonymous() => "; bind first",
+                        frame::FrameError::TooLarge { .. } => "; send smaller values, or fewer in each request",
+                        _ => "",
+                    };
+                    self.connection.log_closing(format_args!("{error}{advice}"));
                     respond::disconnect(&mut self.connection.output, respond::Disconnect::Frame(error));
                     return Ok(Next::Close);
                 }
@@ -188,11 +200,16 @@ impl Session {
             let step = dispatch::serve(&mut self.connection, message).await;
             self.start = end;
             self.input = buffer;
-            if length > limits::MESSAGE_BYTES_FREE {
-                self.forget_large_request();
-            }
+            let permit = if length > limits::MESSAGE_BYTES_FREE { self.forget_large_request() } else { None };
+            // A response may need a permit too, and waiting for one while holding another could
+            // deadlock.
+            let permit = permit.filter(|_| matches!(step, Step::Write(_)));
             match step {
                 Step::Answered => {}
+                Step::Write(write) => {
+                    Box::pin(write.finish(&mut self.connection)).await;
+                    drop(permit);
+                }
                 Step::Search(Started::Search(mut search)) => {
                     self.run_search(&mut *search).await?;
                 }
@@ -203,6 +220,7 @@ impl Session {
                     let allowed = self.may_start_tls();
                     let answer = allowed.as_ref().err().cloned().unwrap_or_else(Answer::success);
                     respond::start_tls(&mut self.connection.output, id, &answer);
+                    self.connection.answered(Operation::Extended, &answer, None, |_| format!("{START_TLS} StartTLS"));
                     if allowed.is_ok() {
                         self.flush().await?;
                         return Ok(Next::Handshake);
@@ -269,89 +287,6 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a search slice by slice. Requests that arrive in the meantime are served afterwards,
-    /// but an Abandon of this search or an Unbind stops it.
-    async fn run_search(&mut self, search: &mut impl Sliced) -> Result<Slice, End> {
-        let mut scanned = self.start;
-        let mut slices = 0;
-        let mut outgoing: Option<LargePermit> = None;
-        loop {
-            // Only long searches need their slices timed.
-            let began = (slices + 1 >= limits::SHORT_SEARCH_SLICES).then(Instant::now);
-            let begun = self.connection.server.lane.begun();
-            let slice = search.slice(&mut self.connection);
-            let ran = began.map_or(Duration::ZERO, |began| began.elapsed());
-            // The large entry is now in the output buffer. Send it before releasing its permit.
-            if let Some(permit) = outgoing.take() {
-                // Enforce the minimum rate, because other clients may be waiting for the memory.
-                self.flush_within(large_message_time(self.connection.output.len())).await?;
-                drop(permit);
-                search.query().allow_large(0);
-            }
-            match slice {
-                Slice::Done | Slice::Waiting => return Ok(slice),
-                Slice::More => {}
-                Slice::Large(bytes) => {
-                    self.flush().await?;
-                    self.connection.forget_view();
-                    let anonymous = self.connection.is_anonymous();
-                    let server = self.connection.server.clone();
-                    outgoing = Some(server.large.take(anonymous, bytes, SENT_COPIES).await);
-                    search.query().allow_large(bytes);
-                    continue;
-                }
-            }
-            // The search renews its view regularly. The cached view must not pin the old version.
-            self.connection.forget_view();
-            // A long search must not hold back its results, or the responses to earlier requests.
-            if self.connection.output.len() >= self.flush_threshold() || slices >= limits::SHORT_SEARCH_SLICES {
-                self.flush().await?;
-            }
-            slices += 1;
-            if slices < limits::SHORT_SEARCH_SLICES {
-                tokio::task::yield_now().await;
-            } else {
-                self.connection.server.lane.turn(ran, begun).await;
-            }
-            self.read_ahead()?;
-            if self.abandoned(search.query().message_id, &mut scanned) {
-                search.query().account(&mut self.connection, &Answer::abandoned());
-                return Ok(Slice::Done);
-            }
-        }
-    }
-
-    /// Reads any available input without blocking.
-    fn read_ahead(&mut self) -> Result<(), End> {
-        if self.input.len() - self.start >= LOOKAHEAD_BYTES {
-            return Ok(());
-        }
-        self.input.reserve(limits::READ_BUFFER_BYTES);
-        match self.stream.read_buf(&mut self.input).now_or_never() {
-            None => Ok(()),
-            Some(Ok(0)) => Err(End::Closed),
-            Some(Ok(_)) => {
-                // Requests that arrived after the view was taken need a newer one.
-                self.connection.forget_view();
-                Ok(())
-            }
-            Some(Err(_)) => Err(End::Broken),
-        }
-    }
-
-    /// Returns whether a complete request at or after `scanned` abandons the operation (RFC 4511
-    /// 4.11) or unbinds. Advances `scanned`.
-    fn abandoned(&self, message_id: i32, scanned: &mut usize) -> bool {
-        while let Ok(Some(length)) = frame::next_message(&self.input[*scanned..], self.connection.message_bytes_max()) {
-            let message = &self.input[*scanned..*scanned + length];
-            *scanned += length;
-            if dispatch::ends_operation(message, message_id) {
-                return true;
-            }
-        }
-        false
-    }
-
     /// Returns the output size at which the session flushes.
     fn flush_threshold(&self) -> usize {
         limits::WRITE_BUFFER_BYTES.min(self.connection.server.unsent.share())
@@ -366,26 +301,33 @@ impl Session {
         if self.connection.output.is_empty() {
             return Ok(());
         }
-        let mut write = std::pin::pin!(async {
-            self.stream.write_all(&self.connection.output).await?;
-            // The TLS layer has a buffer of its own.
-            self.stream.flush().await
-        });
-        let written = match write.as_mut().now_or_never() {
-            Some(written) => Some(written),
-            None => {
-                let _waiting = self.connection.server.unsent.wait(self.connection.output.capacity());
-                self.connection.wait_for_client(false, timeout, write).await
+        let mut output = std::mem::take(&mut self.connection.output);
+        let written = {
+            let mut write = std::pin::pin!(async {
+                self.stream.write_all(&output).await?;
+                // The TLS layer has a buffer of its own.
+                self.stream.flush().await
+            });
+            match write.as_mut().now_or_never() {
+                Some(written) => Some(written),
+                None => {
+                    self.connection.forget_view();
+                    let _waiting = self.connection.server.unsent.wait(output.capacity());
+                    self.connection.wait_for_client(false, timeout, write).await
+                }
             }
         };
         match written {
             Some(Ok(())) => {}
             Some(Err(_)) => return Err(End::Broken),
-            None => return Err(End::Stalled),
+            None => {
+                self.connection.log_closing("the client does not read its responses");
+                return Err(End::Stalled);
+            }
         }
-        self.connection.output.clear();
-        if self.connection.output.capacity() > 2 * limits::WRITE_BUFFER_BYTES {
-            self.connection.output = Vec::new();
+        if output.capacity() <= 2 * limits::WRITE_BUFFER_BYTES {
+            output.clear();
+            self.connection.output = output;
         }
         Ok(())
     }
@@ -396,13 +338,12 @@ impl Session {
         self.start = 0;
     }
 
-    /// Releases the buffer and permit of a large request that is no longer needed. The response
-    /// may need a permit too, and waiting for one while holding another could deadlock.
-    fn forget_large_request(&mut self) {
-        if self.incoming.take().is_some() {
-            self.forget_served();
-            self.input.shrink_to(limits::READ_BUFFER_BYTES);
-        }
+    /// Releases the buffer of a large request that has been decoded, and returns its permit.
+    fn forget_large_request(&mut self) -> Option<LargePermit> {
+        let (permit, _) = self.incoming.take()?;
+        self.forget_served();
+        self.input.shrink_to(limits::READ_BUFFER_BYTES);
+        Some(permit)
     }
 
     /// Waits for more input. The buffer grows to hold at most one message of the maximum size.
@@ -468,7 +409,7 @@ impl Session {
             None => {
                 let anonymous = self.connection.is_anonymous();
                 let permit = self.connection.server.large.take(anonymous, size, RECEIVED_COPIES).await;
-                (permit, Instant::now())
+                (permit.borrowing(&self.connection.server.reads.latest()), Instant::now())
             }
         };
         self.incoming = Some((permit, began));

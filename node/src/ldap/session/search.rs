@@ -1,0 +1,102 @@
+//! Runs a search slice by slice, and watches its connection in between.
+
+use std::time::{Duration, Instant};
+
+use bindery_wire::frame;
+use futures_util::FutureExt;
+use tokio::io::AsyncReadExt;
+
+use super::{End, LOOKAHEAD_BYTES, Session, large_message_time};
+use crate::ldap::dispatch;
+use crate::ldap::large::SENT_COPIES;
+use crate::ldap::op::query::{Slice, Sliced};
+use crate::ldap::respond::Answer;
+use crate::limits;
+
+impl Session {
+    /// Runs a search. Requests that arrive in the meantime are served afterwards, but an Abandon
+    /// of this search, an Unbind or the end of the connection stops it.
+    pub(super) async fn run_search(&mut self, search: &mut impl Sliced) -> Result<Slice, End> {
+        let slice = search.slice(&mut self.connection);
+        if self.connection.turn.take().is_none() && matches!(slice, Slice::Done | Slice::Waiting) {
+            return Ok(slice);
+        }
+        Box::pin(self.run_costly(search, slice)).await
+    }
+
+    /// Continues after a first `slice` that took a turn or did not finish the search.
+    async fn run_costly(&mut self, search: &mut impl Sliced, mut slice: Slice) -> Result<Slice, End> {
+        let server = self.connection.server.clone();
+        let (mut scanned, mut slices, mut pause) = (self.start, 1_u32, Duration::ZERO);
+        // The search renews its view regularly. The cached view must not pin the old version, or
+        // serve the requests that arrive from now on.
+        self.connection.forget_view();
+        loop {
+            // Let the runtime poll the sockets, also between searches that were sent together.
+            tokio::task::yield_now().await;
+            // A long search must not hold back its results, or the responses to earlier requests.
+            let is_long = slices >= limits::SHORT_SEARCH_SLICES;
+            if slice != Slice::More || is_long || self.connection.output.len() >= self.flush_threshold() {
+                search.wait(self.flush()).await?;
+            }
+            let mut outgoing = None;
+            match slice {
+                Slice::Done | Slice::Waiting => return Ok(slice),
+                Slice::Large(bytes) => {
+                    let permit =
+                        search.wait(server.large.take(self.connection.is_anonymous(), bytes, SENT_COPIES)).await;
+                    outgoing = Some(permit.borrowing(&server.reads.latest()));
+                    search.query().allow_large(bytes);
+                }
+                Slice::More => {
+                    let turn = search.wait(server.lane.turn(self.connection.client(), pause)).await;
+                    let open = self.read_ahead();
+                    if open.is_err() || self.abandoned(search.query().message_id, &mut scanned) {
+                        search.query().account(&mut self.connection, &Answer::abandoned());
+                        return open.map(|()| Slice::Done);
+                    }
+                    self.connection.turn = Some(turn);
+                }
+            }
+            let (began, begun) = (Instant::now(), server.lane.begun());
+            slice = search.slice(&mut self.connection);
+            self.connection.turn = None;
+            slices = slices.saturating_add(1);
+            if is_long {
+                pause = server.lane.pause(began.elapsed(), begun);
+            }
+            // The large entry is now in the output buffer. Send it before releasing its permit.
+            if outgoing.is_some() {
+                // Enforce the minimum rate, because other clients may be waiting for the memory.
+                search.wait(self.flush_within(large_message_time(self.connection.output.len()))).await?;
+                search.query().allow_large(0);
+            }
+        }
+    }
+
+    /// Reads any available input without blocking.
+    fn read_ahead(&mut self) -> Result<(), End> {
+        if self.input.len() - self.start >= LOOKAHEAD_BYTES {
+            return if self.stream.is_closed() { Err(End::Closed) } else { Ok(()) };
+        }
+        self.input.reserve(limits::READ_BUFFER_BYTES);
+        match self.stream.read_buf(&mut self.input).now_or_never() {
+            Some(Ok(0)) => Err(End::Closed),
+            Some(Err(_)) => Err(End::Broken),
+            None | Some(Ok(_)) => Ok(()),
+        }
+    }
+
+    /// Returns whether a complete request at or after `scanned` abandons the operation (RFC 4511
+    /// 4.11) or unbinds. Advances `scanned`.
+    fn abandoned(&self, message_id: i32, scanned: &mut usize) -> bool {
+        while let Ok(Some(length)) = frame::next_message(&self.input[*scanned..], self.connection.message_bytes_max()) {
+            let message = &self.input[*scanned..*scanned + length];
+            *scanned += length;
+            if dispatch::ends_operation(message, message_id) {
+                return true;
+            }
+        }
+        false
+    }
+}
