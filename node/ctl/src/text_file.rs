@@ -27,6 +27,8 @@ pub enum TextError {
     Io(#[from] std::io::Error),
     #[error("more than {} MiB, which is too large for this kind of file", MAX_BYTES >> 20)]
     TooLarge,
+    #[error("the path is empty")]
+    NoPath,
     #[error("the file is {0}; save it as plain text in UTF-8")]
     Format(&'static str),
     #[error("line {0}: the text is neither UTF-8 nor UTF-16; save the file as plain text in UTF-8")]
@@ -46,6 +48,9 @@ pub fn read(path: &Path) -> Result<String, CtlError> {
 
 /// Reads a file of limited size without decoding it.
 pub fn bytes(path: &Path) -> Result<Vec<u8>, TextError> {
+    if path.as_os_str().is_empty() {
+        return Err(TextError::NoPath);
+    }
     bounded(std::fs::File::open(path)?)
 }
 

@@ -1,16 +1,17 @@
-//! Reads certificates and keys from PEM files.
+//! Reads certificates and keys from files, and checks that they belong together.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{CertificateError, Error, RootCertStore};
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
 use super::crypto::provider;
+use super::pem;
+use crate::text_file;
 
 /// A certificate or key that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -26,25 +27,25 @@ impl TlsError {
     }
 }
 
-/// Far larger than any CA bundle.
-const FILE_MAX_BYTES: u64 = 4 << 20;
+const UNSUPPORTED_KEY: &str =
+    "the key is damaged or of an unsupported kind; use RSA with 2048 to 4096 bits, P-256, P-384, P-521 or Ed25519";
+const OLD_VERSION: &str = "this is an X.509 version 1 certificate, and version 3 is required; write \
+    \"subjectAltName=DNS:HOST\" to a file and repeat \"openssl x509 -req\" with \"-extfile FILE\", or use \"bindery certs init\"";
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let failed = |error: std::io::Error| TlsError::new(path, error);
-    if std::fs::metadata(path).map_err(failed)?.len() > FILE_MAX_BYTES {
-        return Err(TlsError::new(path, "too large for a certificate or key file"));
-    }
-    std::fs::read(path).map_err(failed)
+    text_file::bytes(path).map_err(|error| TlsError::new(path, error))
 }
 
-/// Reads the certificates in a PEM file. Fails if there are none.
+/// Reads the certificates in a PEM or DER file, with authorities last. Fails if there are none.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
-    let read = read.map_err(|error| TlsError::new(path, format!("no PEM certificate: {error}")))?;
-    if read.is_empty() {
-        return Err(TlsError::new(path, "the file contains no PEM certificate"));
-    }
-    Ok(read)
+    let mut found = pem::certificates(&read(path)?).map_err(|why| TlsError::new(path, why))?;
+    found.sort_by_cached_key(|der| X509Certificate::from_der(der).is_ok_and(|(_, parsed)| parsed.is_ca()));
+    Ok(found)
+}
+
+/// Reads the private key in a PEM or DER file.
+pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    pem::key(&read(path)?).map_err(|why| TlsError::new(path, why))
 }
 
 /// The trusted CA certificates.
@@ -114,11 +115,32 @@ impl Clone for KeyPair {
 }
 
 impl KeyPair {
-    /// Reads both files. A key that does not match the certificate is detected only on use.
-    pub fn read(certificate: &Path, key: &Path) -> Result<KeyPair, TlsError> {
-        let chain = certificates(certificate)?;
-        let key = PrivateKeyDer::from_pem_slice(&read(key)?)
-            .map_err(|error| TlsError::new(key, format!("no PEM private key without a passphrase: {error}")))?;
+    /// Reads both files. The key's certificate comes first, and each issuer follows its subject.
+    pub fn read(path: &Path, key_path: &Path) -> Result<KeyPair, TlsError> {
+        let (found, key) = (certificates(path)?, private_key(key_path)?);
+        let signer = provider().key_provider.load_private_key(key.clone_key());
+        let signer = signer.map_err(|_| TlsError::new(key_path, UNSUPPORTED_KEY))?;
+        let public = signer.public_key().ok_or_else(|| TlsError::new(key_path, UNSUPPORTED_KEY))?;
+        let mut chain: Vec<_> =
+            found.iter().filter_map(|der| Some((X509Certificate::from_der(der).ok()?.1, der))).collect();
+        let Some(own) = chain.iter().position(|(parsed, _)| parsed.public_key().raw == &public[..]) else {
+            return Err(TlsError::new(
+                path,
+                format!("no certificate in this file belongs with the key {}", key_path.display()),
+            ));
+        };
+        chain[..=own].rotate_right(1);
+        if chain[0].0.version() == X509Version::V1 {
+            return Err(TlsError::new(path, OLD_VERSION));
+        }
+        for next in 1..chain.len() {
+            let issuer = chain[next - 1].0.issuer().as_raw();
+            let Some(at) = chain[next..].iter().position(|(parsed, _)| parsed.subject().as_raw() == issuer) else {
+                break;
+            };
+            chain[next..=next + at].rotate_right(1);
+        }
+        let chain = chain.into_iter().map(|(_, der)| der.clone()).collect();
         Ok(KeyPair { chain, key })
     }
 }

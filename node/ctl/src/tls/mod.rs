@@ -1,13 +1,14 @@
 //! The client side of cluster TLS. Both the commands and the nodes use it to connect to a node.
 //!
-//! Read `identity` (the name in a certificate), then `files` (PEM files), then `connect`.
+//! Read `identity` (the name in a certificate), then `pem` and `files`, then `connect`.
 
 mod connect;
 mod crypto;
 mod files;
 mod identity;
+mod pem;
 
 pub use connect::{ClientTls, TLS_NODES, speaks_tls};
 pub use crypto::provider;
-pub use files::{Authorities, KeyPair, TlsError, certificates, expiry_unix_s};
+pub use files::{Authorities, KeyPair, TlsError, certificates, expiry_unix_s, private_key};
 pub use identity::{Identity, NAME_MAX_BYTES, Role, valid_name};
