@@ -3,6 +3,7 @@
 
 mod access;
 mod admission;
+mod connections;
 mod damage;
 mod environment;
 mod first_start;

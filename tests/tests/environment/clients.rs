@@ -1,0 +1,115 @@
+//! Clients that take more than their share, stop reading or vanish, and a lack of descriptors.
+
+use std::net::TcpStream;
+use std::os::unix::net::UnixStream;
+use std::time::{Duration, Instant};
+
+use bindery_tests::client::{Client, search};
+use bindery_tests::count::scaled;
+use bindery_tests::http;
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_wire::request::ChangeOperation::Replace;
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
+
+use crate::support::*;
+
+fn metric(node: &Node, name: &str) -> f64 {
+    http::metric(&http::get(node.http, "/metrics").unwrap().1, name).unwrap()
+}
+
+fn cpu_s(node: &Node) -> f64 {
+    metric(node, "process_cpu_seconds_total")
+}
+
+/// Returns a filter that no index serves and no entry matches.
+fn unindexed(terms: usize) -> String {
+    format!("(|{})", (0..terms).map(|n| format!("(cn:caseExactMatch:=x{n})")).collect::<String>())
+}
+
+#[test]
+fn logins_stay_fast_beside_a_thousand_unindexed_searches() {
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    let cluster = loaded(ClusterOptions { memory: "512MiB".into(), ..single() }, &people(scaled(10_000, 100_000)));
+    let node = &cluster.nodes[0];
+    let costly = search(SUFFIX, &unindexed(2));
+    for connections in [1, 1000] {
+        let mut crowd: Vec<Client> = (0..connections).map(|_| login(node, "u0")).collect();
+        for n in 0..1000 {
+            crowd[n % connections].send_search(&costly).unwrap();
+        }
+        let time_login = |_| {
+            std::thread::sleep(Duration::from_millis(1));
+            let began = Instant::now();
+            login(node, "u1");
+            began.elapsed()
+        };
+        let end = Instant::now() + Duration::from_secs(scaled(1, 10) as u64);
+        let mut times: Vec<Duration> = (0..).take_while(|_| Instant::now() < end).map(time_login).collect();
+        times.sort();
+        // Other tests share the machine in the small size.
+        let percentile = scaled(75, 99);
+        let time = times[times.len() * percentile / 100];
+        println!("{connections} connections: percentile {percentile} of {} logins is {time:?}", times.len());
+        assert!(time < Duration::from_millis(50), "{time:?} with {connections} connections");
+    }
+}
+
+#[test]
+fn u86_a_search_ends_when_its_client_disconnects() {
+    let cluster = loaded(single(), &people(10_000));
+    let node = &cluster.nodes[0];
+    let costly = search(SUFFIX, &unindexed(900));
+    // Three searches leave unread requests in front of the end of the stream.
+    for searches in [1, 3] {
+        let (mut client, before) = (login(node, "u0"), cpu_s(node));
+        for _ in 0..searches {
+            client.send_search(&costly).unwrap();
+        }
+        eventually(node, |node| cpu_s(node) > before + 0.05);
+        drop(client);
+        let before = cpu_s(node);
+        eventually(node, |node| metric(node, "bindery_ldap_connections") == 0.0);
+        let spent = cpu_s(node) - before;
+        assert!(spent < 0.3, "{searches} searches ran for another {spent} s");
+    }
+}
+
+#[test]
+fn a_reader_that_stalls_releases_its_version_and_can_continue() {
+    const ENTRIES: usize = 400;
+    let filled = |n| person(&format!("u{n}"), HASH).replace("\n\n", &format!("\naudio: {}\n\n", "x".repeat(60_000)));
+    let ldif = TOP.to_owned() + &(0..ENTRIES).map(filled).collect::<String>();
+    let cluster = loaded(ClusterOptions { extra: "[raft]\ncheckpoint_s = 1\n".into(), ..single() }, &ldif);
+    let node = &cluster.nodes[0];
+    let (mut reader, mut writer) = (login(node, "u0"), Client::admin(node.ldap).unwrap());
+    let id = reader.send_search(&search(SUFFIX, "(uid=*)")).unwrap();
+    reader.receive().unwrap();
+    for n in 0..ENTRIES {
+        writer.modify(&dn(&format!("u{n}")), &[(Replace, "audio", &[])]).unwrap().ok();
+    }
+    let end = Instant::now() + Duration::from_secs(60);
+    while metric(node, "bindery_store_deferred_bytes") > 8e6 {
+        assert!(Instant::now() < end, "the reader still holds its version");
+        writer.modify(SUFFIX, &[(Replace, "description", &["a reason for a checkpoint"])]).unwrap().ok();
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    assert_eq!(reader.receive_found(id).unwrap().ok().entries.len(), ENTRIES - 1);
+}
+
+#[test]
+fn every_listener_pauses_while_descriptors_are_used_up() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let (pid, before) = (Pid::from_raw(node.pid() as i32), cpu_s(node));
+    let usual = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..getrlimit(Resource::Nofile) }).unwrap();
+    let _waiting = [node.ldap, node.grpc, node.http].map(|address| TcpStream::connect(address).unwrap());
+    let _waiting = UnixStream::connect(node.data().join("admin.sock")).unwrap();
+    std::thread::sleep(Duration::from_secs(1));
+    prlimit(pid, Resource::Nofile, usual).unwrap();
+    let spent = cpu_s(node) - before;
+    assert!(spent < 0.3, "{spent} s of CPU time");
+    assert!((1..=5).contains(&node.output().matches("accept failed").count()), "{}", node.output());
+    node.admin_ok(&["status"]);
+    Client::admin(node.ldap).unwrap().add_suffix().unwrap().ok();
+}

@@ -1,0 +1,93 @@
+//! LDAP connections: keepalive, limits, the access log and the memory of large requests.
+
+use std::net::TcpStream;
+
+use bindery_tests::client::{Client, search};
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_wire::oid::extended::START_TLS;
+use bindery_wire::request::ChangeOperation::Replace;
+
+use crate::support::*;
+
+#[test]
+fn u10_idle_connections_are_probed() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let client = Client::admin(node.ldap).unwrap();
+    let ends = format!(":{:04X} 0100007F:{:04X} ", node.ldap.port(), client.local_address().port());
+    eventually(node, |_| {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+        let timer = sockets.lines().find(|line| line.contains(&ends)).and_then(|line| line.split_whitespace().nth(5));
+        // The kernel numbers the keepalive timer 2.
+        timer.is_some_and(|timer| timer.starts_with("02:"))
+    });
+}
+
+#[test]
+fn u12_the_access_log_has_start_tls_and_counts_the_root_dse() {
+    let cluster = ProcessCluster::start(ClusterOptions { tls: true, ..single() });
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "log.access", "on"]);
+    eventually(node, |node| {
+        let mut client = Client::connect(node.ldap).unwrap();
+        client.search(&search("", "(objectClass=*)").base_only()).unwrap().ok();
+        client.extended(START_TLS, None).unwrap().ok();
+        node.output().contains("(objectClass=*)")
+    });
+    let log = node.output();
+    has(&log, START_TLS);
+    has(&log.lines().find(|line| line.contains("(objectClass=*)")).unwrap().replace("\":", "="), "entries=1");
+}
+
+#[test]
+fn u90_the_limits_of_requests_and_connections_are_logged_with_advice() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.send_raw(&[&[0x30, 0x84], &30_000_000_u32.to_be_bytes()[..]].concat()).unwrap();
+    client.receive().unwrap();
+    has(&node.output(), "the limit is 16777216; send smaller values");
+    let _open: Vec<_> = (0..630).map(|_| TcpStream::connect(node.ldap).unwrap()).collect();
+    eventually(node, |node| node.output().contains("LDAP connections are in use"));
+}
+
+#[track_caller]
+fn stays_within_memory(cluster: &ProcessCluster, what: &str) {
+    cluster.nodes.iter().for_each(|node| {
+        eventually(node, |node| {
+            let mut client = Client::admin(node.ldap).unwrap();
+            client.search(&search(SUFFIX, "(dc=*)").base_only().strict()).unwrap().outcome.code == 0
+        })
+    });
+    let peaks_mib: Vec<u64> = cluster.nodes.iter().map(|node| node.resident_peak_bytes() >> 20).collect();
+    println!("{what}: peaks of {peaks_mib:?} MiB");
+    assert!(peaks_mib.iter().all(|peak| *peak <= 128 * 11 / 10), "{what}: {peaks_mib:?} MiB");
+}
+
+#[test]
+fn u88_replacing_100_000_members_stays_within_the_memory_setting() {
+    let cluster = loaded(single(), TOP);
+    let mut client = Client::admin(cluster.nodes[0].ldap).unwrap();
+    let group = format!("cn=everybody,{SUFFIX}");
+    client.add(&group, &[("objectClass", &["groupOfNames"]), ("member", &[SUFFIX])]).unwrap().ok();
+    for round in 0..3 {
+        let members: Vec<String> = (0..100_000).map(|n| format!("uid=user.{round}.{n},ou=people,{SUFFIX}")).collect();
+        let members: Vec<&str> = members.iter().map(String::as_str).collect();
+        client.modify(&group, &[(Replace, "member", &members)]).unwrap().ok();
+        assert_eq!(found(&cluster.nodes[0], &format!("(member={})", members[7])), Some(1));
+        stays_within_memory(&cluster, "members");
+    }
+}
+
+#[test]
+fn u88_photos_of_15_mb_stay_within_the_memory_setting_on_three_nodes() {
+    let cluster = loaded(ClusterOptions::default(), &people(1));
+    for node in &cluster.nodes {
+        let photo = node.name.repeat(15_000_000 / node.name.len());
+        let mut client = Client::admin(node.ldap).unwrap();
+        client.modify(&dn("u0"), &[(Replace, "jpegPhoto", &[&photo])]).unwrap().ok();
+        stays_within_memory(&cluster, "written");
+        assert!(client.search(&search(SUFFIX, "(uid=u0)")).unwrap().ok().entries[0].values("jpegPhoto") == [photo]);
+        stays_within_memory(&cluster, "read");
+    }
+}
