@@ -34,7 +34,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} log entries behind"
+          summary: "{{ $labels.instance }} is {{ $value | printf \"%.0f\" }} log entries behind"
           description: "The node applies writes more slowly than the cluster commits them. Check its disk and CPU."
       - alert: BinderyDiskFilling
         expr: bindery_disk_free_bytes / bindery_disk_size_bytes < 0.15
@@ -69,7 +69,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} fails {{ $value | humanize }} requests per second with result {{ $labels.result }}"
+          summary: "{{ $labels.instance }} fails {{ $value | printf \"%.1f\" }} requests per second with result {{ $labels.result }}"
           description: "The diagnostic messages and the node's log say why."
       - alert: BinderyPasswordGuessing
         expr: sum(rate(bindery_ldap_operations_total{operation="bind",result="invalidCredentials"}[5m])) > 5
@@ -86,7 +86,8 @@ groups:
           summary: "{{ $labels.instance }} is running unindexed searches"
           description: "Find them with \"bindery top\", then run \"bindery index add\"."
       - alert: BinderyCheckpointOverdue
-        expr: bindery_checkpoint_behind_entries > 0 and bindery_checkpoint_age_seconds > 7200
+        # "and" keeps the value of its left side.
+        expr: bindery_checkpoint_age_seconds > 7200 and bindery_checkpoint_behind_entries > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -111,7 +112,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.purpose }} certificate on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          summary: "The {{ $labels.purpose }} certificate on {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
           description: "Renew the certificate. The node reloads it without a restart."
       - alert: BinderyVersionsDiffer
         expr: count(count by (version) (bindery_build_info)) > 1

@@ -1,53 +1,282 @@
 # promtool test rules alerts_test.yml
+#
+# Each alert is silent at first, and then fires with its exact texts. Where an alert is about one
+# node, "a" stays within the limit and "b" does not.
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
-  - name: a healthy cluster raises no alerts
-    interval: 1m
-    input_series: &well
-      - {series: 'up{job="bindery",instance="a"}', values: "1x30"}
-      - {series: 'bindery_raft_leader_known{job="bindery",instance="a"}', values: "1x30"}
-      - {series: 'bindery_raft_term{job="bindery",instance="a"}', values: "3x30"}
-      - {series: 'bindery_raft_commit_index{job="bindery",instance="a"}', values: "0+1000x30"}
-      - {series: 'bindery_raft_applied_index{job="bindery",instance="a"}', values: "0+1000x30"}
-      - {series: 'bindery_disk_free_bytes{job="bindery",instance="a"}', values: "50x30"}
-      - {series: 'bindery_disk_size_bytes{job="bindery",instance="a"}', values: "100x30"}
-      - {series: 'bindery_build_info{job="bindery",instance="a",version="1"}', values: "1x30"}
-    alert_rule_test:
-      - {eval_time: 20m, alertname: BinderyNodeDown, exp_alerts: []}
-      - {eval_time: 20m, alertname: BinderyNoLeader, exp_alerts: []}
-      - {eval_time: 20m, alertname: BinderyLeaderUnstable, exp_alerts: []}
-      - {eval_time: 20m, alertname: BinderyLagging, exp_alerts: []}
-      - {eval_time: 20m, alertname: BinderyDiskFilling, exp_alerts: []}
-      - {eval_time: 20m, alertname: BinderyVersionsDiffer, exp_alerts: []}
-  - name: a lagging node with a full disk in a cluster without a leader
+  - name: BinderyNodeDown
     interval: 1m
     input_series:
-      - {series: 'bindery_raft_leader_known{instance="a"}', values: "0x30"}
-      - {series: 'bindery_raft_commit_index{instance="a"}', values: "50000x30"}
-      - {series: 'bindery_raft_applied_index{instance="a"}', values: "50000x30"}
-      - {series: 'bindery_raft_applied_index{instance="b"}', values: "1000x30"}
-      - {series: 'bindery_disk_free_bytes{instance="b"}', values: "1x30"}
-      - {series: 'bindery_disk_size_bytes{instance="b"}', values: "100x30"}
+      - {series: 'up{job="bindery",instance="a"}', values: "1x30"}
+      - {series: 'up{job="bindery",instance="b"}', values: "0x30"}
     alert_rule_test:
-      - eval_time: 10m
+      - {eval_time: 0m, alertname: BinderyNodeDown, exp_alerts: []}
+      - eval_time: 2m
+        alertname: BinderyNodeDown
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b, job: bindery}
+            exp_annotations:
+              summary: "b is unreachable"
+              description: "The cluster keeps working while a majority of the voters is up."
+  - name: BinderyNoLeader
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_leader_known{instance="a"}', values: "1x10 0x20"}
+      - {series: 'bindery_raft_leader_known{instance="b"}', values: "0x30"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: BinderyNoLeader, exp_alerts: []}
+      - eval_time: 13m
         alertname: BinderyNoLeader
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "The cluster has no leader and cannot accept writes"
               description: "No majority of the voters can reach each other, or a rebooted node is waiting for one that is down. Reads return the last applied state."
-      - eval_time: 10m
+  - name: BinderyLeaderUnstable
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_term{instance="a"}', values: "3x30"}
+      - {series: 'bindery_raft_term{instance="b"}', values: "10+2x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyLeaderUnstable, exp_alerts: []}
+      - eval_time: 6m
+        alertname: BinderyLeaderUnstable
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "The Raft term has changed 6 times in 15 minutes"
+              description: "Elections are frequent. Look for packet loss, and for disk or CPU stalls longer than the election timeout."
+  - name: BinderyReadsUnconfirmed
+    interval: 1m
+    input_series:
+      - {series: 'bindery_reads_unconfirmed{instance="a"}', values: "0x30"}
+      - {series: 'bindery_reads_unconfirmed{instance="b"}', values: "1x30"}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: BinderyReadsUnconfirmed, exp_alerts: []}
+      - eval_time: 2m
+        alertname: BinderyReadsUnconfirmed
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b serves reads from its last applied state"
+              description: "The node cannot reach a quorum, so its data may be stale."
+  - name: BinderyLagging
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_commit_index{instance="a"}', values: "2500000x30"}
+      - {series: 'bindery_raft_commit_index{instance="b"}', values: "2000x30"}
+      - {series: 'bindery_raft_applied_index{instance="a"}', values: "2495000x30"}
+      - {series: 'bindery_raft_applied_index{instance="b"}', values: "1000x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyLagging, exp_alerts: []}
+      - eval_time: 6m
         alertname: BinderyLagging
         exp_alerts:
           - exp_labels: {severity: warning, instance: b}
             exp_annotations:
-              summary: "b is 49000 log entries behind"
+              summary: "b is 2499000 log entries behind"
               description: "The node applies writes more slowly than the cluster commits them. Check its disk and CPU."
-      - eval_time: 10m
+  - name: BinderyDiskFilling
+    interval: 1m
+    input_series:
+      - {series: 'bindery_disk_free_bytes{instance="a"}', values: "32x30"}
+      - {series: 'bindery_disk_free_bytes{instance="b"}', values: "24x30"}
+      - {series: 'bindery_disk_size_bytes{instance="a"}', values: "200x30"}
+      - {series: 'bindery_disk_size_bytes{instance="b"}', values: "200x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyDiskFilling, exp_alerts: []}
+      - eval_time: 6m
+        alertname: BinderyDiskFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b has 12% free disk space"
+              description: "Free some space, or move the data directory to a larger disk."
+  - name: BinderyDiskFull
+    interval: 1m
+    input_series:
+      - {series: 'bindery_disk_free_bytes{instance="a"}', values: "12x30"}
+      - {series: 'bindery_disk_free_bytes{instance="b"}', values: "2x30"}
+      - {series: 'bindery_disk_size_bytes{instance="a"}', values: "200x30"}
+      - {series: 'bindery_disk_size_bytes{instance="b"}', values: "200x30"}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: BinderyDiskFull, exp_alerts: []}
+      - eval_time: 2m
         alertname: BinderyDiskFull
         exp_alerts:
           - exp_labels: {severity: critical, instance: b}
             exp_annotations:
               summary: "b has 1% free disk space"
               description: "The node stops when the disk is full. Free some space now."
+  - name: BinderyMemoryExceeded
+    interval: 1m
+    input_series:
+      - {series: 'process_resident_memory_bytes{job="bindery",instance="a"}', values: "560000000x30"}
+      - {series: 'process_resident_memory_bytes{job="bindery",instance="b"}', values: "629145600x30"}
+      - {series: 'bindery_memory_limit_bytes{job="bindery",instance="a"}', values: "536870912x30"}
+      - {series: 'bindery_memory_limit_bytes{job="bindery",instance="b"}', values: "536870912x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyMemoryExceeded, exp_alerts: []}
+      - eval_time: 6m
+        alertname: BinderyMemoryExceeded
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b, job: bindery}
+            exp_annotations:
+              summary: "b uses 600MiB, which exceeds its memory limit"
+              description: "Restart the node and report a bug."
+  - name: BinderyConnectionsExhausted
+    interval: 1m
+    input_series:
+      - {series: 'bindery_ldap_connections{instance="a"}', values: "890x30"}
+      - {series: 'bindery_ldap_connections{instance="b"}', values: "950x30"}
+      - {series: 'bindery_ldap_connections_limit{instance="a"}', values: "1000x30"}
+      - {series: 'bindery_ldap_connections_limit{instance="b"}', values: "1000x30"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: BinderyConnectionsExhausted, exp_alerts: []}
+      - eval_time: 3m
+        alertname: BinderyConnectionsExhausted
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b is at 95% of its connection limit"
+              description: "At the limit, idle connections are evicted or new clients wait. Spread clients over the nodes, or raise the memory limit."
+  - name: BinderyRefusing
+    interval: 1m
+    input_series:
+      - {series: 'bindery_ldap_operations_total{result="busy",instance="a"}', values: "0+3x30"}
+      - {series: 'bindery_ldap_operations_total{result="busy",instance="b"}', values: "0+30x30"}
+      - {series: 'bindery_ldap_operations_total{result="success",instance="a"}', values: "0+900x30"}
+      - {series: 'bindery_ldap_operations_total{result="success",instance="b"}', values: "0+900x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyRefusing, exp_alerts: []}
+      - eval_time: 20m
+        alertname: BinderyRefusing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b, result: busy}
+            exp_annotations:
+              summary: "b fails 0.5 requests per second with result busy"
+              description: "The diagnostic messages and the node's log say why."
+  - name: BinderyPasswordGuessing
+    interval: 1m
+    input_series:
+      - {series: 'bindery_ldap_operations_total{operation="bind",result="invalidCredentials",instance="a"}', values: "0+180x30"}
+      - {series: 'bindery_ldap_operations_total{operation="bind",result="invalidCredentials",instance="b"}', values: "0+240x30"}
+      - {series: 'bindery_ldap_operations_total{operation="bind",result="success",instance="a"}', values: "0+900x30"}
+      - {series: 'bindery_ldap_operations_total{operation="bind",result="success",instance="b"}', values: "0+900x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyPasswordGuessing, exp_alerts: []}
+      - eval_time: 20m
+        alertname: BinderyPasswordGuessing
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "7 logins per second are failing"
+              description: "Someone is guessing passwords, or an application uses an old one. The access log shows the source."
+  - name: BinderyUnindexedSearches
+    interval: 1m
+    input_series:
+      - {series: 'bindery_ldap_unindexed_searches_total{instance="a"}', values: "0+2x30"}
+      - {series: 'bindery_ldap_unindexed_searches_total{instance="b"}', values: "0+60x30"}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: BinderyUnindexedSearches, exp_alerts: []}
+      - eval_time: 25m
+        alertname: BinderyUnindexedSearches
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b is running unindexed searches"
+              description: "Find them with \"bindery top\", then run \"bindery index add\"."
+  - name: BinderyCheckpointOverdue
+    interval: 1m
+    input_series:
+      - {series: 'bindery_checkpoint_age_seconds{instance="a"}', values: "9000x30"}
+      - {series: 'bindery_checkpoint_age_seconds{instance="b"}', values: "9000x30"}
+      - {series: 'bindery_checkpoint_behind_entries{instance="a"}', values: "0x30"}
+      - {series: 'bindery_checkpoint_behind_entries{instance="b"}', values: "17x30"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyCheckpointOverdue, exp_alerts: []}
+      - eval_time: 6m
+        alertname: BinderyCheckpointOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b has made no checkpoint for 2h 30m 0s"
+              description: "The Raft log is growing, and the next start will be slow. Check the node's log for the cause."
+  - name: BinderyCacheStalls
+    interval: 1m
+    input_series:
+      - {series: 'bindery_cache_stall_seconds_total{instance="a"}', values: "0+3x30"}
+      - {series: 'bindery_cache_stall_seconds_total{instance="b"}', values: "0+30x30"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: BinderyCacheStalls, exp_alerts: []}
+      - eval_time: 20m
+        alertname: BinderyCacheStalls
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "Requests on b are waiting for page cache memory"
+              description: "Give the node more memory."
+  - name: BinderyBackupOld
+    interval: 1m
+    input_series:
+      - {series: 'bindery_last_backup_timestamp_seconds{instance="a"}', values: "-687600x450"}
+      - {series: 'bindery_last_backup_timestamp_seconds{instance="b"}', values: "-900000x450"}
+    alert_rule_test:
+      - {eval_time: 410m, alertname: BinderyBackupOld, exp_alerts: []}
+      - eval_time: 430m
+        alertname: BinderyBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "No backup was taken in the last 8 days"
+              description: "Run \"bindery backup FILE\" regularly, and keep the file elsewhere."
+  - name: BinderyBackupOld without any backup
+    interval: 1m
+    input_series:
+      - {series: 'up{job="bindery",instance="a"}', values: "1x370"}
+      - {series: 'up{job="bindery",instance="b"}', values: "1x370"}
+    alert_rule_test:
+      - {eval_time: 350m, alertname: BinderyBackupOld, exp_alerts: []}
+      - eval_time: 365m
+        alertname: BinderyBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "No backup was taken in the last 8 days"
+              description: "Run \"bindery backup FILE\" regularly, and keep the file elsewhere."
+  - name: BinderyCertificateEnds
+    interval: 1m
+    input_series:
+      - {series: 'bindery_certificate_expiry_timestamp_seconds{purpose="ldap",instance="a"}', values: "9000000x120"}
+      - {series: 'bindery_certificate_expiry_timestamp_seconds{purpose="ldap",instance="b"}', values: "266400x120"}
+      - {series: 'bindery_certificate_expiry_timestamp_seconds{purpose="cluster",instance="a"}', values: "9000000x120"}
+      - {series: 'bindery_certificate_expiry_timestamp_seconds{purpose="cluster",instance="b"}', values: "60x120"}
+    alert_rule_test:
+      - {eval_time: 59m, alertname: BinderyCertificateEnds, exp_alerts: []}
+      - eval_time: 2h
+        alertname: BinderyCertificateEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b, purpose: ldap}
+            exp_annotations:
+              summary: "The ldap certificate on b expires in 3d 0h 0m 0s"
+              description: "Renew the certificate. The node reloads it without a restart."
+          - exp_labels: {severity: warning, instance: b, purpose: cluster}
+            exp_annotations:
+              summary: "The cluster certificate on b has expired"
+              description: "Renew the certificate. The node reloads it without a restart."
+  - name: BinderyVersionsDiffer
+    interval: 1m
+    input_series:
+      - {series: 'bindery_build_info{version="1",instance="a"}', values: "1x450"}
+      - {series: 'bindery_build_info{version="1",instance="b"}', values: "1x450"}
+      - {series: 'bindery_build_info{version="2",instance="c"}', values: "_x60 1x390"}
+    alert_rule_test:
+      - {eval_time: 410m, alertname: BinderyVersionsDiffer, exp_alerts: []}
+      - eval_time: 430m
+        alertname: BinderyVersionsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "The nodes run 2 different versions"
+              description: "Finish the upgrade."
