@@ -25,10 +25,10 @@ CMD ["serve"]
 
 # deploy/image replaces everything from the next line on.
 FROM rust:1-slim-bookworm AS source
-RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev make
+RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev make python3
 WORKDIR /source
 COPY . .
-RUN deploy/static /bindery
+RUN deploy/static /bindery && deploy/notice > /NOTICE
 
 FROM runtime
-COPY --from=source /bindery /bindery
+COPY --from=source /bindery /NOTICE /source/LICENSE /
