@@ -1,4 +1,5 @@
-# Runs three nodes on one machine. Start them with "docker compose up -d" in this folder.
+# Runs three nodes on one machine. Losing that machine means losing the directory, so use
+# bindery-node/compose.yaml in production. To start: "./setup && docker compose up -d".
 #
 # The first start creates certificates and an administrator's password, forms the cluster, and
 # loads the files in ./schema and ./ldif. It writes ca.crt (for LDAP clients) and admin-password to
@@ -7,7 +8,8 @@
 # Set these in the environment or in a .env file in this folder. Defaults are in brackets.
 #   BINDERY_SUFFIX     naming context [dc=example,dc=com]; the administrator is cn=admin below it
 #   BINDERY_MEMORY     memory limit of each node [512MiB]
-#   BINDERY_HOSTS      comma-separated names and addresses that LDAP clients use [localhost]
+#   BINDERY_HOSTS      comma-separated names and addresses that LDAP clients use [as before;
+#                      "localhost" removes all others]
 #   BINDERY_PUBLISH    host address on which the LDAP ports are published [0.0.0.0]
 #   BINDERY_RAFT__TRUST_DISK   see ../docs/recovery.md [untouched]
 #   BINDERY_IMAGE      image to run, built from source if it is missing [bindery:latest]
@@ -18,7 +20,17 @@
 #   backup        daily backups in the volume "backups"; keeps the last seven
 #   monitoring    Prometheus on port 9090 and Grafana on port 3000, both on loopback only
 
+x-confined: &confined
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  logging:
+    driver: json-file
+    options: {max-size: 20m, max-file: "5"}
+
 x-node: &node
+  <<: *confined
+  tmpfs: ["/tmp:uid=65532"]
   image: ${BINDERY_IMAGE:-bindery:latest}
   build: &build
     context: ..
@@ -54,6 +66,10 @@ services:
   # Runs once per "up" to create missing certificates and renew those that expire within 30 days.
   # Only this service has the CA's key. Each node can read only its own certificate and key.
   certs:
+    <<: *confined
+    # It writes files for the nodes' user and for the owner of this folder.
+    cap_add: [CHOWN, DAC_OVERRIDE]
+    tmpfs: [/certs]
     image: ${BINDERY_IMAGE:-bindery:latest}
     build: *build
     user: "0:0"
@@ -64,12 +80,14 @@ services:
       - certs
       - init
       - /certs
-      - node1=${BINDERY_HOSTS:-localhost}
-      - node2=${BINDERY_HOSTS:-localhost}
-      - node3=${BINDERY_HOSTS:-localhost}
-      - node4=${BINDERY_HOSTS:-localhost}
-      - node5=${BINDERY_HOSTS:-localhost}
-      - --admin=backup
+      - node1=${BINDERY_HOSTS:-}
+      - node2=${BINDERY_HOSTS:-}
+      - node3=${BINDERY_HOSTS:-}
+      - node4=${BINDERY_HOSTS:-}
+      - node5=${BINDERY_HOSTS:-}
+      - --replace-hosts
+      - --no-admin
+      - --reader=backup
       - --ca=/ca
       - --owner=65532
       - --ca-copy=/deploy/ca.crt
@@ -83,6 +101,7 @@ services:
       - certs5:/certs/node5
       - certs-backup:/certs/backup
       - .:/deploy
+      - unused:/var/lib/bindery:ro
 
   node1:
     <<: *node
@@ -159,6 +178,7 @@ services:
       - ./ldif:/ldif:ro
 
   lb:
+    <<: *confined
     image: ${BINDERY_LB_IMAGE:-haproxy:3.2-alpine}
     profiles: [lb]
     restart: unless-stopped
@@ -182,8 +202,10 @@ services:
     volumes:
       - certs-backup:/certs:ro
       - backups:/backups
+      - unused:/var/lib/bindery:ro
 
   prometheus:
+    <<: *confined
     image: prom/prometheus:v3.5.0
     profiles: [monitoring]
     restart: unless-stopped
@@ -194,11 +216,16 @@ services:
       - prometheus:/prometheus
 
   grafana:
+    <<: *confined
+    tmpfs: ["/tmp:mode=1777", "/var/lib/grafana:uid=472"]
     image: grafana/grafana:12.1.0
     profiles: [monitoring]
     restart: unless-stopped
     environment:
-      # No login is needed to view it from this machine.
+      # Anyone on this machine can view the dashboard. There is no account that could change it.
+      GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_AUTH_BASIC_ENABLED: "false"
       GF_AUTH_ANONYMOUS_ENABLED: "true"
     ports:
       - "127.0.0.1:3000:3000"
@@ -208,6 +235,9 @@ services:
       - ./monitoring/dashboard.json:/dashboards/bindery.json:ro
 
 volumes:
+  # Stays empty. Without it, Docker creates an anonymous data volume for each container that runs
+  # no node.
+  unused:
   ca:
   certs1:
   certs2:
