@@ -9,8 +9,9 @@
 
 use bindery_proto::admin::IndexDefinition;
 use bindery_proto::admin::config_change::{Change, Value};
+use serde::{Deserialize, Serialize};
 
-use crate::index_lines;
+use crate::{index_lines, text_file};
 
 /// The parsed content of a file.
 #[derive(Debug, Default, PartialEq)]
@@ -19,12 +20,70 @@ pub struct ConfigFile {
     pub indexes: Vec<IndexDefinition>,
 }
 
-/// Parses a file. An error message includes the line number.
+/// The JSON form of a file. Field names are stable.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Exported {
+    pub suffixes: Vec<String>,
+    pub settings: Vec<ExportedSetting>,
+    pub indexes: Vec<ExportedIndex>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ExportedSetting {
+    pub name: String,
+    pub value: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ExportedIndex {
+    pub attribute: String,
+    pub types: Vec<String>,
+}
+
+impl Exported {
+    /// Returns the text form.
+    pub fn lines(&self) -> impl Iterator<Item = String> {
+        let suffixes = self.suffixes.iter().map(|suffix| format!("suffix {suffix}"));
+        let settings = self.settings.iter().map(|setting| format!("set {} {}", setting.name, setting.value));
+        let indexes = self.indexes.iter().map(|index| format!("index {} {}", index.attribute, index.types.join(",")));
+        suffixes.chain(settings).chain(indexes)
+    }
+}
+
+/// Adds a line number to a node's refusal, if it names the subject of exactly one line of `text`.
+pub fn locate(text: &str, refusal: String) -> String {
+    // Advice may follow a semicolon, and name other settings.
+    let cause = refusal.split(';').next().unwrap_or_default();
+    let mentions = |name: &str| !name.is_empty() && cause.split([' ', '"', '\'', ':']).any(|word| word == name);
+    let is_blamed = |line: &str| match split(line.trim()) {
+        ("set" | "index", rest) => split(rest).0.split(',').any(mentions),
+        ("suffix" | "admin", dn) => cause.contains(dn),
+        _ => false,
+    };
+    let blamed: Vec<_> = (1..).zip(text.lines()).filter(|(_, line)| is_blamed(line)).collect();
+    match blamed[..] {
+        [(number, line)] => at_line(number, line, &refusal),
+        _ => refusal,
+    }
+}
+
+fn at_line(number: usize, line: &str, problem: &str) -> String {
+    let advice = text_file::lookalike(line).map(|advice| format!("; {advice}")).unwrap_or_default();
+    format!("line {number}: {problem}{advice}")
+}
+
+/// Parses a file, as text or JSON. An error message includes the line number.
 pub fn read(text: &str) -> Result<ConfigFile, String> {
     let mut parsed = ConfigFile::default();
+    if text.trim_start().starts_with('{') {
+        let exported: Exported = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        exported.lines().try_for_each(|line| read_line(&line, &mut parsed))?;
+        return Ok(parsed);
+    }
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         if !line.is_empty() && !line.starts_with('#') {
-            read_line(line, number, &mut parsed).map_err(|problem| format!("line {number}: {problem}"))?;
+            read_line(line, number, &mut parsed).map_err(|problem| at_line(number, line, &problem))?;
         }
     }
     Ok(parsed)

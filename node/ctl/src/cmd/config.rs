@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::index::listed;
-use crate::config_lines::{self, ConfigFile};
+use crate::config_lines::{self, ConfigFile, Exported, ExportedIndex, ExportedSetting};
 use crate::connect::{Client, ConnectArgs, Connection};
 use crate::error::CtlError;
 use crate::output::{self, Format, FormatArgs};
@@ -56,7 +56,7 @@ enum ConfigAction {
         #[arg(value_name = "KEY")]
         name: String,
     },
-    /// Print the settings, suffixes and indexes as text for "config apply" (ignores -o)
+    /// Print the settings, suffixes and indexes for "config apply"
     #[command(after_help = "Example:\n  bindery config export > directory.conf")]
     Export,
     /// Apply the settings, suffixes and indexes listed in a file; nothing is removed
@@ -94,7 +94,7 @@ pub(crate) async fn run(args: ConfigArgs) -> Result<(), CtlError> {
     let format = args.format.output;
     match args.action {
         ConfigAction::Show => show(&fetch(&mut args.connect.connect().await?).await?, format),
-        ConfigAction::Export => export(&mut args.connect.connect().await?).await,
+        ConfigAction::Export => export(&mut args.connect.connect().await?, format).await,
         ConfigAction::Set { name, value } => {
             let change = Change::Set(Value { name, value });
             let changed = self::change(&mut args.connect.connect().await?, vec![change], args.force).await?;
@@ -118,13 +118,19 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
     let ConfigFile { changes, indexes } =
         config_lines::read(&text).map_err(|error| CtlError::Local(format!("{}: {error}", file.display())))?;
     let mut connection = connect.connect().await?;
+    let locate = |error| match error {
+        CtlError::Refused(why) => {
+            CtlError::Refused(format!("{}: {}", file.display(), config_lines::locate(&text, why)))
+        }
+        error => error,
+    };
     let mut changed = 0;
     // Indexes come first, because a unique attribute needs one.
     if !indexes.is_empty() {
         let indexes = crate::index_lines::in_file(indexes, file);
-        changed += connection.change(AddIndexesRequest { indexes }, Client::add_indexes).await?.added;
+        changed += connection.change(AddIndexesRequest { indexes }, Client::add_indexes).await.map_err(locate)?.added;
     }
-    changed += change(&mut connection, changes, force).await?;
+    changed += change(&mut connection, changes, force).await.map_err(locate)?;
     Ok(changed)
 }
 
@@ -186,18 +192,24 @@ fn show(reply: &GetConfigReply, format: Format) -> Result<(), CtlError> {
 ///
 /// Defaults are omitted, because a later version may improve them. The administrator's DN is
 /// omitted, because applying the file to another cluster would rename its administrator.
-async fn export(connection: &mut Connection) -> Result<(), CtlError> {
+async fn export(connection: &mut Connection, format: Format) -> Result<(), CtlError> {
     let config = fetch(connection).await?;
     let indexes = connection.read(ListIndexesRequest {}, Client::list_indexes).await?;
+    let settings = config.settings.into_iter().filter(|setting| setting.set);
+    let exported = Exported {
+        suffixes: config.suffixes,
+        settings: settings.map(|setting| ExportedSetting { name: setting.name, value: setting.value }).collect(),
+        indexes: listed(&indexes.indexes)
+            .iter()
+            .map(|index| ExportedIndex {
+                attribute: index.attribute.to_string(),
+                types: index.types.iter().map(ToString::to_string).collect(),
+            })
+            .collect(),
+    };
+    if format == Format::Json {
+        return output::json(&exported);
+    }
     output::line("# Read by \"bindery config apply\".")?;
-    for suffix in &config.suffixes {
-        output::line(&format!("suffix {suffix}"))?;
-    }
-    for setting in config.settings.iter().filter(|setting| setting.set) {
-        output::line(&format!("set {} {}", setting.name, setting.value))?;
-    }
-    for index in listed(&indexes.indexes) {
-        output::line(&format!("index {} {}", index.attribute, index.types.join(",")))?;
-    }
-    Ok(())
+    exported.lines().try_for_each(|line| output::exact_line(&line))
 }

@@ -1,6 +1,6 @@
 //! `bindery feature`: shows and raises the feature level of the cluster.
 
-use bindery_proto::admin::{RaiseFeatureLevelRequest, StatusRequest};
+use bindery_proto::admin::{RaiseFeatureLevelRequest, StatusReply, StatusRequest};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -29,6 +29,8 @@ enum FeatureAction {
     #[command(after_help = "Example:\n  bindery feature show -o json")]
     Show,
     /// Raise the level to the highest that all nodes support; this cannot be undone
+    ///
+    /// The exit status is 1 if a node with an older version holds the level back.
     #[command(after_help = "Example:\n  bindery feature raise")]
     Raise,
 }
@@ -51,10 +53,11 @@ pub(crate) async fn run(args: FeatureArgs) -> Result<(), CtlError> {
     let mut connection = args.connect.connect().await?;
     if let FeatureAction::Raise = args.action {
         let level = connection.change(RaiseFeatureLevelRequest {}, Client::raise_feature_level).await?.level;
-        return match args.format.output {
+        match args.format.output {
             Format::Json => output::json(&serde_json::json!({ "level": level })),
             Format::Table => output::line(&format!("the feature level is {level}, the highest that all nodes support")),
-        };
+        }?;
+        return require_all_upgraded(&connection.read(StatusRequest::default(), Client::get_status).await?);
     }
     let status = connection.read(StatusRequest::default(), Client::get_status).await?;
     let nodes = status.nodes.iter().map(|node| PrintedNode {
@@ -72,4 +75,38 @@ pub(crate) async fn run(args: FeatureArgs) -> Result<(), CtlError> {
         table.add_row(vec![node.name, node.version.unwrap_or(NOTHING), &output::known(node.level.map(u64::from))]);
     }
     output::print_table(&table)
+}
+
+/// Fails if some nodes support a lower level than others, so that a script notices a node that its
+/// upgrade has missed.
+fn require_all_upgraded(status: &StatusReply) -> Result<(), CtlError> {
+    let highest = status.nodes.iter().map(|node| node.feature_level).max().unwrap_or_default();
+    let older = status.nodes.iter().filter(|node| node.reachable && node.feature_level < highest);
+    let names = older.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(CtlError::Refused(format!("level {highest} is not enabled: upgrade {names}, then run this command again")))
+}
+
+#[cfg(test)]
+mod tests {
+    use bindery_proto::admin::NodeStatus;
+
+    use super::*;
+
+    #[test]
+    fn u82_a_node_that_holds_the_level_back_is_named() {
+        let node = |feature_level| NodeStatus {
+            name: format!("n{feature_level}"),
+            feature_level,
+            reachable: true,
+            ..NodeStatus::default()
+        };
+        let check = |levels: [u32; 2]| {
+            require_all_upgraded(&StatusReply { nodes: levels.map(node).into(), ..StatusReply::default() })
+        };
+        assert!(check([3, 3]).is_ok());
+        assert!(check([3, 1]).unwrap_err().to_string().contains("upgrade n1,"));
+    }
 }

@@ -58,6 +58,8 @@ struct PrintedNode<'a> {
     name: &'a str,
     id: Option<u64>,
     address: &'a str,
+    /// With `--local`, nothing is known about the other nodes.
+    asked: bool,
     reachable: bool,
     role: &'static str,
     voter: bool,
@@ -100,14 +102,14 @@ pub(crate) async fn run(args: StatusArgs) -> Result<u8, CtlError> {
             Err(error) if args.check => return healthcheck::unknown(args.format.output, &error),
             reply => reply?,
         };
-        print(&reply, args.format.output, false)?;
+        print(&reply, &args, false)?;
         return Ok(exit_status(&args, &reply));
     }
     let screen = std::io::stdout().is_terminal() && args.format.output == Format::Table;
-    loop {
+    while !output::reader_has_left() {
         // `fetch` reconnects each time, so it fails over to the next endpoint if a node is down.
         match fetch(&args).await {
-            Ok(reply) => print(&reply, args.format.output, screen)?,
+            Ok(reply) => print(&reply, &args, screen)?,
             Err(error) => {
                 clear(screen)?;
                 output::line(&error.to_string())?;
@@ -115,6 +117,7 @@ pub(crate) async fn run(args: StatusArgs) -> Result<u8, CtlError> {
         }
         tokio::time::sleep(WATCH_INTERVAL).await;
     }
+    Ok(EXIT_DONE)
 }
 
 fn exit_status(args: &StatusArgs, reply: &StatusReply) -> u8 {
@@ -140,10 +143,10 @@ fn clear(screen: bool) -> Result<(), CtlError> {
     Ok(())
 }
 
-fn print(reply: &StatusReply, format: Format, screen: bool) -> Result<(), CtlError> {
-    let printed = printed(reply);
+fn print(reply: &StatusReply, args: &StatusArgs, screen: bool) -> Result<(), CtlError> {
+    let printed = printed(reply, args.local);
     clear(screen)?;
-    match format {
+    match args.format.output {
         Format::Json => output::json(&printed),
         Format::Table => {
             output::line(&headline(&printed))?;
@@ -198,6 +201,9 @@ fn headline(printed: &Printed<'_>) -> String {
     let changing = if printed.changing { ", membership is changing" } else { "" };
     match printed.cluster_id {
         None => format!("{} is looking for its cluster", printed.answered_by),
+        Some(_) if printed.nodes.iter().any(|node| !node.asked) => {
+            format!("asked only {} of {nodes} nodes, {leader}{changing}", printed.answered_by)
+        }
         Some(_) => format!("{answering} of {nodes} nodes reachable, {leader}{changing}"),
     }
 }
@@ -217,7 +223,7 @@ fn certificate(certificates: &[PrintedCertificate<'_>], now_s: u64) -> String {
         return NOTHING.to_owned();
     };
     match first_s.saturating_sub_unsigned(now_s) {
-        left_s if left_s <= 0 => "ended".to_owned(),
+        left_s if left_s <= 0 => "expired".to_owned(),
         left_s => format!("{} days", left_s / DAY_S),
     }
 }
@@ -244,7 +250,7 @@ fn row(node: &PrintedNode<'_>, now_s: u64) -> Vec<String> {
     ]
 }
 
-fn printed(reply: &StatusReply) -> Printed<'_> {
+fn printed(reply: &StatusReply, local: bool) -> Printed<'_> {
     fn some(text: &str) -> Option<&str> {
         (!text.is_empty()).then_some(text)
     }
@@ -269,8 +275,15 @@ fn printed(reply: &StatusReply) -> Printed<'_> {
                 name: &status.name,
                 id: status.id,
                 address: &status.address,
+                asked: status.reachable || !local,
                 reachable: status.reachable,
-                role: if status.reachable { role(status.role()) } else { "unreachable" },
+                role: if status.reachable {
+                    role(status.role())
+                } else if local {
+                    "not asked"
+                } else {
+                    "unreachable"
+                },
                 voter: status.voter,
                 term: status.reachable.then_some(status.term),
                 commit: status.commit,
@@ -347,7 +360,7 @@ mod tests {
     #[test]
     fn lag_is_counted_from_the_commit_index() {
         let reply = reply();
-        let printed = printed(&reply);
+        let printed = printed(&reply, false);
         assert_eq!(printed.nodes[0].lag, Some(3));
         assert_eq!(printed.nodes[1].lag, None);
         assert_eq!(printed.nodes[1].role, "unreachable");
@@ -361,18 +374,18 @@ mod tests {
         };
         assert_eq!(certificate(&certificates(&[]), 10), NOTHING);
         assert_eq!(certificate(&certificates(&[40 * DAY_S, 31 * DAY_S]), DAY_S as u64 - 1), "30 days");
-        assert_eq!(certificate(&certificates(&[10, 40 * DAY_S]), 10), "ended");
+        assert_eq!(certificate(&certificates(&[10, 40 * DAY_S]), 10), "expired");
     }
 
     #[test]
     fn json_field_names_are_stable() {
         let reply = reply();
-        let json = serde_json::to_value(printed(&reply)).unwrap();
+        let json = serde_json::to_value(printed(&reply, false)).unwrap();
         let keys = |value: &serde_json::Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
         assert_eq!(keys(&json), "answered_by changing cluster_id commit last_backup_s leader nodes term warnings");
         assert_eq!(
             keys(&json["nodes"][0]),
-            "address applied certificates checkpoint commit connections connections_limit disk_free_bytes disk_size_bytes id lag \
+            "address applied asked certificates checkpoint commit connections connections_limit disk_free_bytes disk_size_bytes id lag \
              last_log ldap memory_bytes name pid purged reachable ready resident_bytes role store_bytes term trouble \
              unconfirmed_reads uptime_s version voter"
         );

@@ -20,7 +20,11 @@ pub(super) async fn write(connect: &ConnectArgs, path: &Path, local: bool) -> Re
         Some(backup_reply::Message::Summary(summary)) => Part::Last(summary),
         None => Part::Unknown,
     };
-    let summary = source.receive(replies, Sink::open(Some(path))?, part).await?;
+    let summary = source.receive(replies, Sink::open(Some(path))?, part).await.map_err(|error| match error {
+        // Unlike the start of a dump, the start of a backup is of no use.
+        CtlError::OutputClosed => CtlError::Local(format!("the backup is incomplete: {error}")),
+        error => error,
+    })?;
     let request = connection.request(ConfirmBackupRequest {});
     if let Err(status) = connection.client.confirm_backup(request).await {
         let why = CtlError::of_change(&status);

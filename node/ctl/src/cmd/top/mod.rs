@@ -72,7 +72,7 @@ async fn watch(
     let screen = args.format.output == Format::Table && std::io::stdout().is_terminal();
     let mut history = Vec::new();
     let mut left = args.count;
-    while left != Some(0) {
+    while left != Some(0) && !output::reader_has_left() {
         left = left.map(|left| left - 1);
         if screen {
             if wait_for_quit_key(before.1 + interval).await? {

@@ -67,10 +67,9 @@ pub fn between(before: &StatusReply, now: &StatusReply, elapsed: Duration) -> Sa
     let mut searches = Vec::new();
     for node in &now.nodes {
         let earlier = before.nodes.iter().find(|earlier| earlier.name == node.name);
-        let changed = node.activity.as_ref().map(|activity| {
-            let earlier = earlier.and_then(|earlier| earlier.activity.as_ref());
-            difference(activity, earlier)
-        });
+        // If the node missed the last poll, its counters cover an unknown time and give no rate.
+        let earlier = earlier.and_then(|earlier| earlier.activity.as_ref());
+        let changed = node.activity.as_ref().zip(earlier).map(|(now, before)| difference(now, before));
         let done =
             changed.as_ref().map(|changed| changed.operations.iter().map(|operation| operation.count).sum::<u64>());
         nodes.push(of_node(now, node, done.map(|done| done as f64 / seconds)));
@@ -93,9 +92,11 @@ pub fn between(before: &StatusReply, now: &StatusReply, elapsed: Duration) -> Sa
 
 /// Subtracts a node's earlier counters. If they are higher, the node has restarted, and the
 /// current counters are returned unchanged.
-fn difference(now: &Activity, before: Option<&Activity>) -> Activity {
+fn difference(now: &Activity, before: &Activity) -> Activity {
     let total = |activity: &Activity| activity.operations.iter().map(|operation| operation.count).sum::<u64>();
-    let Some(before) = before.filter(|before| total(before) <= total(now)) else { return now.clone() };
+    if total(before) > total(now) {
+        return now.clone();
+    }
     let operations = now.operations.iter().map(|operation| {
         let Some(earlier) = before.operations.iter().find(|earlier| earlier.name == operation.name) else {
             return operation.clone();
@@ -194,6 +195,14 @@ mod tests {
             NodeStatus { name: name.into(), reachable: true, activity: Some(activity), ..NodeStatus::default() }
         };
         StatusReply { nodes: vec![node("a"), node("b")], ..StatusReply::default() }
+    }
+
+    #[test]
+    fn a_node_that_missed_a_poll_causes_no_spike() {
+        let mut before = status(1_000_000);
+        before.nodes[1].activity = None;
+        let sample = between(&before, &status(1_000_010), Duration::from_secs(1));
+        assert_eq!((sample.operations[0].per_s, sample.nodes[1].per_s), (10.0, None));
     }
 
     #[test]
