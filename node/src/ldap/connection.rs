@@ -18,6 +18,7 @@ use crate::observe::activity::operations::Operation;
 use crate::observe::activity::{self, OpenConnection, SearchCost};
 use crate::password::Passwords;
 use crate::replica::read::Read;
+use crate::replica::write::WriteError;
 
 /// The state of a connection, apart from its socket and input buffer.
 pub struct Connection {
@@ -28,6 +29,8 @@ pub struct Connection {
     pub(super) identity: Identity,
     /// The client must change its password before it may do anything else.
     pub(super) must_change: bool,
+    /// The current write has passed this node's own checks and was handed to the log.
+    pub(super) has_proposed: bool,
     /// Encoded responses that have not been sent yet.
     pub(super) output: Vec<u8>,
     /// The cookie of the last page sent, and what the next page can reuse.
@@ -49,6 +52,7 @@ impl Connection {
         Connection {
             identity: Identity::Anonymous,
             must_change: false,
+            has_proposed: false,
             output: Vec::new(),
             paged_memo: None,
             turn: None,
@@ -170,6 +174,17 @@ impl Connection {
             return Ok(read.view.clone());
         }
         let read = self.server.reads.read(level, self.own_write).await?;
+        self.adopt(level, read)
+    }
+
+    /// Returns a view with every acknowledged write, so that the current write may be refused on
+    /// it. Later calls of [`Connection::view`] for this request return it too.
+    pub(super) async fn catch_up(&mut self) -> Result<ReadView, Answer> {
+        let read = self.server.reads.before_write().await.map_err(WriteError::from)?;
+        self.adopt(ReadLevel::Strict, read)
+    }
+
+    fn adopt(&mut self, level: ReadLevel, read: Read) -> Result<ReadView, Answer> {
         if !read.view.settings().is_bootstrapped() {
             return Err(Answer::unavailable(
                 "this node does not hold the directory yet; \"bindery status\" says what it waits for",

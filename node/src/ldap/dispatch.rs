@@ -14,6 +14,7 @@ use bindery_wire::tag::ResponseTag;
 use super::connection::Connection;
 use super::controls::RequestControls;
 use super::op;
+use super::op::update::Update;
 use super::respond::{self, Answer};
 use crate::limits;
 use crate::observe::activity;
@@ -92,18 +93,18 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
         Request::Abandon(_) => return Step::Answered,
         Request::Compare(request) => (ResponseTag::Compare, op::compare::compare(connection, request, &controls).await),
         Request::Add(request) => {
-            let prepared = Box::pin(op::add::add(connection, request, &controls)).await;
+            let prepared = Box::pin(Update::Add(request).run(connection, &controls)).await;
             return PreparedWrite::step(connection, &message, ResponseTag::Add, controls, prepared);
         }
         Request::Delete(request) => {
-            (ResponseTag::Delete, Box::pin(op::delete::delete(connection, request, &controls)).await)
+            (ResponseTag::Delete, Box::pin(Update::Delete(request).run(connection, &controls)).await)
         }
         Request::Modify(request) => {
-            let prepared = Box::pin(op::modify::modify(connection, request, &controls)).await;
+            let prepared = Box::pin(Update::Modify(request).run(connection, &controls)).await;
             return PreparedWrite::step(connection, &message, ResponseTag::Modify, controls, prepared);
         }
         Request::ModifyDn(request) => {
-            (ResponseTag::ModifyDn, Box::pin(op::modify_dn::modify_dn(connection, request, &controls)).await)
+            (ResponseTag::ModifyDn, Box::pin(Update::ModifyDn(request).run(connection, &controls)).await)
         }
         Request::Extended(request) => {
             let (answer, value) = Box::pin(op::extended::extended(connection, request, &controls)).await;

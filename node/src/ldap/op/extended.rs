@@ -56,6 +56,7 @@ async fn password_modify(
     connection.link.check_password(connection.server.insecure)?;
     let request =
         PasswordModifyRequest::decode(value).map_err(|error| Answer::protocol(format!("password modify: {error}")))?;
+    connection.catch_up().await?;
     let view = connection.view(controls).await?;
     let target = target(connection, &view, request.user)?;
     let name = target.to_string();

@@ -15,4 +15,5 @@ pub mod password;
 pub mod query;
 mod request;
 pub mod search;
+pub mod update;
 pub mod write;

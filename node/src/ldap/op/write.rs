@@ -10,6 +10,7 @@ use crate::replica::write::Written;
 /// Replicates a prepared command and remembers its index for this connection's later reads.
 pub async fn replicate(connection: &mut Connection, command: Command) -> Result<Written, Answer> {
     let command = Command { client: connection.link.address(), ..command };
+    connection.has_proposed = true;
     let written = connection.server.writes.write(command).await?;
     connection.wrote(written.index);
     if written.done.repair != 0 {
