@@ -81,7 +81,7 @@ impl AdminService {
     }
 
     async fn write(&self, command: Command) -> Result<Written, Status> {
-        Ok(self.shared.parts.writes.write(command).await?)
+        Ok(self.shared.parts.writes.impatient().write(command).await?)
     }
 
     /// Writes a command that the history attributes to `client`.
@@ -199,7 +199,7 @@ impl admin_server::Admin for AdminService {
         if files.len() > SCHEMA_FILES_MAX {
             return Err(Status::invalid_argument(format!("at most {SCHEMA_FILES_MAX} schema files at once")));
         }
-        let view = self.view().await?;
+        let view = self.shared.view_for_change().await?;
         let (reply, command) = self.blocking(move || schema::prepare(&view, &files, replace)).await?;
         if let Some(command) = command {
             self.write(command).await?;
@@ -208,7 +208,8 @@ impl admin_server::Admin for AdminService {
     }
 
     async fn drop_schema(&self, request: Request<DropSchemaRequest>) -> Result<Response<DropSchemaReply>, Status> {
-        let (view, name) = (self.view().await?, audit::about(request, |asked| asked.name.clone()).name);
+        let (view, name) =
+            (self.shared.view_for_change().await?, audit::about(request, |asked| asked.name.clone()).name);
         let command = self.blocking(move || schema::prepare_drop(&view, &name)).await?;
         self.write(command).await?;
         Ok(Response::new(DropSchemaReply {}))
@@ -221,7 +222,7 @@ impl admin_server::Admin for AdminService {
             return Err(Status::invalid_argument(format!("1 to {INDEXES_MAX} index definitions are expected")));
         }
         // Validate all definitions before adding any.
-        let view = self.view().await?;
+        let view = self.shared.view_for_change().await?;
         let mut commands = Vec::with_capacity(definitions.len());
         let mut added = 0;
         for definition in &definitions {
@@ -257,7 +258,7 @@ impl admin_server::Admin for AdminService {
         if password.is_empty() || password.len() > MAX_CLEAR_BYTES {
             return Err(Status::invalid_argument(format!("a password must be 1 to {MAX_CLEAR_BYTES} bytes long")));
         }
-        let view = self.view().await?;
+        let view = self.shared.view_for_change().await?;
         // The administrator is stored in the settings, not as an entry.
         let entry = match dn {
             None => None,
@@ -336,7 +337,7 @@ impl admin_server::Admin for AdminService {
     ) -> Result<Response<ChangeConfigReply>, Status> {
         let client = audit::client(&request);
         let request = audit::about(request, |asked| audit::list(&asked.changes, config::describe));
-        let view = self.view().await?;
+        let view = self.shared.view_for_change().await?;
         let before = view.settings().clone();
         let (commands, warnings) = self.blocking(move || config::prepare(&view, request)).await?;
         let changed = u32::try_from(commands.len()).unwrap_or(u32::MAX);
@@ -354,7 +355,7 @@ impl admin_server::Admin for AdminService {
 
     async fn drop_indexes(&self, request: Request<DropIndexesRequest>) -> Result<Response<DropIndexesReply>, Status> {
         let DropIndexesRequest { attribute, kinds } = audit::about(request, |asked| asked.attribute.clone());
-        let view = self.view().await?;
+        let view = self.shared.view_for_change().await?;
         let index = view.schema().attribute(&attribute).and_then(|attribute| view.indexes().find(attribute.id));
         let present = index.map(|index| index.maintained()).unwrap_or_default();
         let wanted = if kinds.is_empty() {
@@ -415,7 +416,7 @@ impl admin_server::Admin for AdminService {
     ) -> Result<Response<UnlockAccountReply>, Status> {
         let client = audit::client(&request);
         let request = audit::about(request, |asked| asked.dn.clone());
-        let command = prepare_unlock(&self.view().await?, &Identity::Admin, &request.dn);
+        let command = prepare_unlock(&self.shared.view_for_change().await?, &Identity::Admin, &request.dn);
         let written = self.write_for(&client, command.map_err(convert::of_refusal)?).await?;
         Ok(Response::new(UnlockAccountReply { changed: written.done.entries > 0 }))
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bindery_directory::command::{Command, Operation, SetSetting};
-use bindery_directory::{Directory, Identity, OpErrorKind};
+use bindery_directory::{Directory, Identity, OpErrorKind, ReadView};
 use bindery_raft::{Clock, Cluster};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
@@ -47,6 +47,11 @@ pub struct Shared {
 }
 
 impl Shared {
+    /// Returns a view on which a change may be checked and refused, even if this node lags.
+    pub async fn view_for_change(&self) -> Result<ReadView, tonic::Status> {
+        Ok(self.parts.reads.before_write().await.map_err(WriteError::from)?.view)
+    }
+
     /// Sets or clears a replicated flag. Flags are stored as settings, because older versions
     /// preserve settings that they do not know.
     pub async fn set_flag(&self, name: String, is_set: bool) -> Result<(), tonic::Status> {
