@@ -26,6 +26,9 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// Fits a piece of a load into one frame, which avoids the overhead of splitting it into HTTP/2's
 /// default frames of 16 KiB.
 const FRAME_BYTES_MAX: u32 = 512 << 10;
+/// A client that is silent for this long gets a ping. One that has vanished would otherwise keep
+/// its load, watch or snapshot forever.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// How long calls in flight may take to finish when the node stops.
 const STOP_GRACE: Duration = Duration::from_millis(500);
 /// The maximum number of concurrent calls per connection. A node makes at most a few dozen to a
@@ -88,20 +91,27 @@ pub async fn serve(
     let over_tcp = among_nodes.add_service(admin(&shared, &logins, Listener::Tcp { trust_loopback }));
     let over_socket = tonic::service::Routes::new(admin(&shared, &logins, Listener::Socket));
     let incoming = incoming::incoming(listener, network, stop.clone());
-    let tcp = server().add_routes(over_tcp).serve_with_incoming_shutdown(incoming, stopped(stop.clone()));
+    let tcp = server(bindery_raft::BULK_PING_TIMEOUT)
+        .add_routes(over_tcp)
+        .serve_with_incoming_shutdown(incoming, stopped(stop.clone()));
     let incoming = futures_util::stream::unfold(socket, |socket| async move {
         let (stream, _) = crate::net::accept::patiently("the administration socket", || socket.accept()).await;
         Some((std::io::Result::Ok(stream), socket))
     });
-    let unix = server().add_routes(over_socket).serve_with_incoming_shutdown(incoming, stopped(stop.clone()));
+    // A local client cannot vanish unnoticed, but its user may suspend it for a while.
+    let unix = server(super::stream::IDLE_TIMEOUT)
+        .add_routes(over_socket)
+        .serve_with_incoming_shutdown(incoming, stopped(stop.clone()));
     Ok(vec![
         tokio::spawn(until_stopped("gRPC", tcp, stop.clone())),
         tokio::spawn(until_stopped("the administration socket", unix, stop)),
     ])
 }
 
-fn server() -> tonic::transport::Server {
+fn server(ping_timeout: Duration) -> tonic::transport::Server {
     tonic::transport::Server::builder()
+        .http2_keepalive_interval(Some(PING_INTERVAL))
+        .http2_keepalive_timeout(Some(ping_timeout))
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(2 * STREAM_WINDOW_BYTES)
         .max_frame_size(Some(FRAME_BYTES_MAX))

@@ -18,8 +18,8 @@ pub fn print_error(text: &str) {
 
 /// Runs a client command, prints any error and returns the exit status.
 pub fn run_client(work: impl Future<Output = Result<u8, CtlError>>) -> u8 {
-    // Commands make one call at a time, so a single thread is enough.
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+    // The worker answers the node's pings while the command blocks on a prompt or a full pipe.
+    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             print_error(&format!("cannot start: {error}"));

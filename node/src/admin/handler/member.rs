@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use bindery_proto::admin::{AddMemberRequest, MemberReply, ReplaceMemberRequest};
-use bindery_raft::{ChangeError, Cluster, MemberStatus};
+use bindery_proto::admin::peer_client::PeerClient;
+use bindery_proto::admin::{AddMemberRequest, MemberReply, ReplaceMemberRequest, ReportRequest};
+use bindery_raft::{ChangeError, Cluster, MemberStatus, Network};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -18,6 +19,10 @@ use crate::replica::machine::REMOVED_NODE;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 /// A new node may have to fetch the whole directory before it can vote.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3600);
+/// A replacement is given up if the new node or the leader is away for longer than a restart.
+const ABSENCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often to check that the new node is still there.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often to check whether the new node has caught up.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -88,15 +93,40 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
         };
     };
     let added = add(shared, AddMemberRequest { name: name.clone(), address, replica: leaving.replica }).await?;
-    let end = Instant::now() + CATCH_UP_TIMEOUT;
-    while !find(cluster, &name).is_some_and(|member| member.voter || member.replica) {
-        if Instant::now() >= end {
-            return Err(Status::unknown(format!(
-                "outcome unknown: {name} was admitted and has not caught up yet; {old} is still a member. Run the command again"
-            )));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    await_catch_up(shared, &name).await.map_err(|why| {
+        Status::unknown(format!(
+            "outcome unknown: {name} was admitted and {why}; {old} is still a member. Run the command again"
+        ))
+    })?;
     remove(shared, &old).await?;
     Ok(reply(cluster, added.id))
+}
+
+/// Waits until the new member `name` votes or is a replica. The error says why it does not.
+async fn await_catch_up(shared: &Shared, name: &str) -> Result<(), &'static str> {
+    let caught_up = async {
+        while !find(&shared.parts.cluster, name).is_some_and(|member| member.voter || member.replica) {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let stalled = async {
+        let mut seen = Instant::now();
+        while seen.elapsed() < ABSENCE_TIMEOUT {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            if shared.parts.cluster.status().leader.is_some() && answers(shared, name).await {
+                seen = Instant::now();
+            }
+        }
+    };
+    tokio::select! {
+        done = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up) => done.map_err(|_| "has not caught up yet"),
+        () = stalled => Err("cannot catch up, because it or the leader no longer answers (see bindery status)"),
+    }
+}
+
+async fn answers(shared: &Shared, name: &str) -> bool {
+    let Some(member) = find(&shared.parts.cluster, name) else { return false };
+    let Ok(channel) = shared.parts.network.connect(&member.address) else { return false };
+    let mut client = PeerClient::new(channel);
+    matches!(tokio::time::timeout(ABSENCE_TIMEOUT, client.report(ReportRequest::default())).await, Ok(Ok(_)))
 }

@@ -27,6 +27,8 @@ use crate::replica::write::WRITE_DEADLINE;
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a member may take if it has to fetch or read the whole directory.
 const REBUILD_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+/// How long a member may take to accept a rebuild. It only has to hand over leadership.
+const REBUILD_START_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often `--repair` checks whether the damaged nodes have recovered.
 const REPAIR_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of attempts to record the digests. A node that is being rebuilt cannot learn
@@ -155,7 +157,9 @@ async fn rebuild(shared: &Shared, peer: &Peer, from: &[&Peer]) -> Result<(), Sta
         names: from.iter().map(|peer| peer.name.clone()).collect(),
         addresses: from.iter().map(|peer| peer.address.clone()).collect(),
     };
-    PeerClient::new(channel).rebuild(request).await.map_err(|status| failed(status.message().to_owned()))?;
+    let mut client = PeerClient::new(channel);
+    let answer = tokio::time::timeout(REBUILD_START_TIMEOUT, client.rebuild(request)).await;
+    answer.map_err(|_| failed("it does not answer".into()))?.map_err(|status| failed(status.message().to_owned()))?;
     Ok(())
 }
 
