@@ -32,6 +32,10 @@ const DEFAULT_TIMEOUT_S: u64 = 30;
 /// A running node accepts connections quickly, so the client tries the next target after this
 /// time.
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(3);
+/// A node that is silent for this long during a call gets a ping.
+const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// Limits the data that the node's own pings have to queue behind on a slow link.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 /// Streams use small chunks, but schema texts and index lists can be long.
 const MESSAGE_MAX_BYTES: usize = 16 << 20;
 
@@ -373,10 +377,11 @@ async fn dial(target: &Target, dialer: &Dialer) -> Result<Channel, String> {
     let timeout = dialer.timeout.min(CONNECT_TIMEOUT_MAX);
     let connecting = async {
         match target {
-            Target::Socket(path) => dial_socket(path.clone()).await,
+            Target::Socket(path) => dial_socket(path.clone(), dialer.timeout).await,
             Target::Address(address) => {
                 let endpoint = Endpoint::from_shared(format!("http://{address}"))
                     .map_err(|_| "expected HOST:PORT, such as 127.0.0.1:17389".to_owned())?;
+                let endpoint = with_pings(endpoint, dialer.timeout);
                 match dialer.tls.clone() {
                     None => dial_clear(endpoint, address, dialer).await,
                     Some(tls) => dial_tls(endpoint, address.clone(), tls).await,
@@ -388,6 +393,14 @@ async fn dial(target: &Target, dialer: &Dialer) -> Result<Channel, String> {
         Ok(connected) => connected,
         Err(_) => Err(format!("no answer within {} s", timeout.as_secs())),
     }
+}
+
+/// Makes even a call without a deadline fail once the node has been gone for `timeout`.
+fn with_pings(endpoint: Endpoint, timeout: Duration) -> Endpoint {
+    endpoint
+        .http2_keep_alive_interval(timeout.min(PING_INTERVAL))
+        .keep_alive_timeout(timeout)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
 }
 
 /// Connects without TLS. If the client has a password, the peer must be on loopback and must
@@ -427,9 +440,9 @@ async fn dial_tls(endpoint: Endpoint, address: String, tls: ClientTls) -> Result
     endpoint.connect_with_connector(connector).await.map_err(|error| cause(&error))
 }
 
-async fn dial_socket(path: PathBuf) -> Result<Channel, String> {
+async fn dial_socket(path: PathBuf, timeout: Duration) -> Result<Channel, String> {
     // HTTP/2 requires an authority, although it has no meaning on a Unix socket.
-    let endpoint = Endpoint::from_static("http://admin.sock");
+    let endpoint = with_pings(Endpoint::from_static("http://admin.sock"), timeout);
     let connector = tower::service_fn(move |_| {
         let path = path.clone();
         async move { UnixStream::connect(path).await.map(TokioIo::new) }

@@ -72,8 +72,13 @@ impl CtlError {
     /// Converts the status of a failed change, whose outcome may be unknown.
     pub fn of_change(status: &Status) -> CtlError {
         match status.code() {
-            Code::Unavailable => CtlError::Unreachable(message(status)),
-            Code::Unknown | Code::DeadlineExceeded | Code::Cancelled | Code::Internal | Code::DataLoss => {
+            Code::Unavailable if !broke_off(status) => CtlError::Unreachable(message(status)),
+            Code::Unavailable
+            | Code::Unknown
+            | Code::DeadlineExceeded
+            | Code::Cancelled
+            | Code::Internal
+            | Code::DataLoss => {
                 let text = message(status);
                 let prefix = if text.starts_with("outcome unknown") { "" } else { "outcome unknown: " };
                 CtlError::Unknown(format!("{prefix}{text}"))
@@ -88,12 +93,21 @@ fn closed_without_reply(status: &Status) -> bool {
     matches!(status.message(), "h2 protocol error: http2 error" | "transport error")
 }
 
+/// Returns whether the transport gave up after the request may have been sent, as it does when a
+/// ping times out. It uses the same code as a node that has certainly not applied a change.
+fn broke_off(status: &Status) -> bool {
+    let first = std::error::Error::source(status);
+    let mut causes = std::iter::successors(first, |cause| cause.source());
+    status.code() == Code::Unavailable && first.is_some() && !causes.any(|cause| cause.is::<tonic::ConnectError>())
+}
+
 fn message(status: &Status) -> String {
     match (status.message(), status.code()) {
         _ if closed_without_reply(status) => {
             "the connection was closed; if the node uses TLS, pass its CA certificate with --ca; also check that this is \
              its gRPC port (grpc.listen, 17389 by default), not its LDAP or HTTP port".to_owned()
         }
+        _ if broke_off(status) => "the connection went silent (see --timeout)".to_owned(),
         ("", Code::DeadlineExceeded) => "the request timed out (see --timeout)".to_owned(),
         ("", code) => code.description().to_owned(),
         // This is tonic's message for an expired deadline.

@@ -51,7 +51,10 @@ impl Update<'_> {
     fn changes_password(self, connection: &Connection) -> bool {
         let Update::Modify(request) = self else { return false };
         let view = connection.server.reads.latest();
-        request.changes.iter().any(|change| password::is_password(&view, &description_text(change.modification.description)))
+        request
+            .changes
+            .iter()
+            .any(|change| password::is_password(&view, &description_text(change.modification.description)))
     }
 
     async fn perform(self, connection: &mut Connection, controls: &RequestControls) -> Answer {
