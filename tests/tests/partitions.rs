@@ -9,6 +9,7 @@ use bindery_tests::clients::{Clients, UNAVAILABLE, Work};
 use bindery_tests::count::scaled;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::support::edit_config;
 use bindery_wire::request::ChangeOperation;
 
 /// The workload of all tests.
@@ -16,19 +17,22 @@ const WORK: Work = Work { clients: 9, counters: 3, adds: true };
 /// The maximum time to recover from a fault.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Starts a cluster with one network namespace per node, or prints why the test is skipped.
-fn apart(test: &str, nodes: usize, extra: &str) -> Option<ProcessCluster> {
-    match Machines::new(nodes) {
-        Ok(machines) => Some(ProcessCluster::start(ClusterOptions {
-            nodes,
-            machines: Some(machines),
-            extra: extra.to_owned(),
-            ..ClusterOptions::default()
-        })),
-        Err(why) => {
-            println!("skipped: {test}: {why}");
-            None
+/// Runs `test` on a cluster with TLS and one network namespace per node, and at full size also
+/// without TLS. Prints why if the test is skipped.
+fn apart(name: &str, nodes: usize, test: fn(ProcessCluster)) {
+    for tls in [true, false].into_iter().take(scaled(1, 2)) {
+        let machines = match Machines::new(nodes) {
+            Ok(machines) => Some(machines),
+            Err(why) => return println!("skipped: {name}: {why}"),
+        };
+        let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes, machines, tls, ..ClusterOptions::default() });
+        for node in &mut cluster.nodes {
+            // The LDAP clients use no TLS.
+            edit_config(node, |text| text.replace("insecure = false\n[ldap.tls]", "insecure = true\n[ldap.tls]"));
+            node.start();
         }
+        cluster.wait_ready(Duration::from_secs(60));
+        test(cluster);
     }
 }
 
@@ -43,64 +47,64 @@ fn present(address: SocketAddr, dn: &str) -> usize {
 
 #[test]
 fn c2_one_name_on_both_sides_of_a_partition() {
-    let test = "c2_one_name_on_both_sides_of_a_partition";
-    let Some(mut cluster) = apart(test, 3, "") else { return };
-    let clients = Clients::start(&cluster, WORK);
-    clients.wait_for_writes(100, RECOVERY_TIMEOUT);
-    let leader = cluster.leader();
-    machines(&cluster).cut_off(&[leader]);
-    let dn = format!("uid=both,{SUFFIX}");
-    let (alone, other) = (cluster.nodes[leader].ldap, cluster.nodes[(leader + 1) % 3].ldap);
-    let minority = std::thread::spawn(move || Client::admin(alone)?.add_person(SUFFIX, "both"));
-    // The majority elects a leader in about a second, and writes wait for it. A write that went to
-    // the old leader may have an unknown outcome, so a retry may find that the entry exists.
-    let began = Instant::now();
-    let mut client = Client::admin(other).expect("a ready node");
-    while !matches!(client.add_person(SUFFIX, "both").expect("a connection").code, 0 | 68) {
-        assert!(began.elapsed() < RECOVERY_TIMEOUT, "the majority accepts no writes");
-    }
-    let refused = minority.join().expect("no panic").expect("a connection");
-    assert!(UNAVAILABLE.contains(&refused.code), "{refused:?}");
-    machines(&cluster).mend();
-    clients.settle(&mut cluster);
-    for node in &cluster.nodes {
-        assert_eq!(present(node.ldap, &dn), 1, "{}", node.name);
-    }
+    apart("c2_one_name_on_both_sides_of_a_partition", 3, |mut cluster| {
+        let clients = Clients::start(&cluster, WORK);
+        clients.wait_for_writes(100, RECOVERY_TIMEOUT);
+        let leader = cluster.leader();
+        machines(&cluster).cut_off(&[leader]);
+        let dn = format!("uid=both,{SUFFIX}");
+        let (alone, other) = (cluster.nodes[leader].ldap, cluster.nodes[(leader + 1) % 3].ldap);
+        let minority = std::thread::spawn(move || Client::admin(alone)?.add_person(SUFFIX, "both"));
+        // The majority elects a leader in about a second, and writes wait for it. A write that went to
+        // the old leader may have an unknown outcome, so a retry may find that the entry exists.
+        let began = Instant::now();
+        let mut client = Client::admin(other).expect("a ready node");
+        while !matches!(client.add_person(SUFFIX, "both").expect("a connection").code, 0 | 68) {
+            assert!(began.elapsed() < RECOVERY_TIMEOUT, "the majority accepts no writes");
+        }
+        let refused = minority.join().expect("no panic").expect("a connection");
+        assert!(UNAVAILABLE.contains(&refused.code), "{refused:?}");
+        machines(&cluster).mend();
+        clients.settle(&mut cluster);
+        for node in &cluster.nodes {
+            assert_eq!(present(node.ldap, &dn), 1, "{}", node.name);
+        }
+    });
 }
 
 #[test]
 fn two_of_five_cut_off_refuse_writes_and_strict_reads() {
-    let test = "two_of_five_cut_off_refuse_writes_and_strict_reads";
-    let Some(mut cluster) = apart(test, 5, "") else { return };
-    let clients = Clients::start(&cluster, WORK);
-    clients.wait_for_writes(100, RECOVERY_TIMEOUT);
-    let leader = cluster.leader();
-    let minority = [leader, (leader + 1) % 5];
-    machines(&cluster).cut_off(&minority);
-    let cut_at = Instant::now();
-    let pause = clients.wait_for_writes(10, RECOVERY_TIMEOUT);
-    // Give the old leader time to notice that it has lost its quorum.
-    std::thread::sleep(Duration::from_secs(2));
-    for node in minority {
-        let mut client = Client::admin(cluster.nodes[node].ldap).expect("binds still work");
-        let wanted = search(SUFFIX, "(objectClass=*)").base_only();
-        let unconfirmed = client.search(&wanted).expect("a connection").ok();
-        assert_eq!(unconfirmed.entries.len(), 1);
-        assert!(unconfirmed_reads(&cluster, node) > 0, "reads without a quorum are counted");
-        client.search(&wanted.strict()).expect("a connection").outcome.is(52);
-        let began = Instant::now();
-        let change = [(ChangeOperation::Replace, "description", &["minority"][..])];
-        let refused = client.modify(SUFFIX, &change).expect("a connection").is(51);
-        assert!(refused.diagnostic.starts_with("not applied"), "{refused:?}");
-        assert!(began.elapsed() < Duration::from_secs(8), "the refusal took {:?}", began.elapsed());
-    }
-    println!("writes again after {pause:?}; cut off for {:?}", cut_at.elapsed());
-    machines(&cluster).mend();
-    clients.settle(&mut cluster);
-    let found = Client::admin(cluster.nodes[leader].ldap).expect("a ready node");
-    let mut found = found;
-    let entry = found.search(&search(SUFFIX, "(objectClass=*)").base_only().strict()).expect("a connection").ok();
-    assert_eq!(entry.entries[0].values("description"), Vec::<String>::new(), "a refused write came back");
+    apart("two_of_five_cut_off_refuse_writes_and_strict_reads", 5, |mut cluster| {
+        let clients = Clients::start(&cluster, WORK);
+        clients.wait_for_writes(100, RECOVERY_TIMEOUT);
+        let leader = cluster.leader();
+        let minority = [leader, (leader + 1) % 5];
+        machines(&cluster).cut_off(&minority);
+        let cut_at = Instant::now();
+        let pause = clients.wait_for_writes(10, RECOVERY_TIMEOUT);
+        // Give the old leader time to notice that it has lost its quorum.
+        std::thread::sleep(Duration::from_secs(2));
+        for node in minority {
+            let mut client = Client::admin(cluster.nodes[node].ldap).expect("binds still work");
+            let wanted = search(SUFFIX, "(objectClass=*)").base_only();
+            let unconfirmed = client.search(&wanted).expect("a connection").ok();
+            assert_eq!(unconfirmed.entries.len(), 1);
+            assert!(unconfirmed_reads(&cluster, node) > 0, "reads without a quorum are counted");
+            client.search(&wanted.strict()).expect("a connection").outcome.is(52);
+            let began = Instant::now();
+            let change = [(ChangeOperation::Replace, "description", &["minority"][..])];
+            let refused = client.modify(SUFFIX, &change).expect("a connection").is(51);
+            assert!(refused.diagnostic.starts_with("not applied"), "{refused:?}");
+            assert!(began.elapsed() < Duration::from_secs(2), "the refusal took {:?}", began.elapsed());
+        }
+        println!("writes again after {pause:?}; cut off for {:?}", cut_at.elapsed());
+        machines(&cluster).mend();
+        clients.settle(&mut cluster);
+        let found = Client::admin(cluster.nodes[leader].ldap).expect("a ready node");
+        let mut found = found;
+        let entry = found.search(&search(SUFFIX, "(objectClass=*)").base_only().strict()).expect("a connection").ok();
+        assert_eq!(entry.entries[0].values("description"), Vec::<String>::new(), "a refused write came back");
+    });
 }
 
 /// Returns a node's own status.
@@ -118,24 +122,24 @@ fn unconfirmed_reads(cluster: &ProcessCluster, node: usize) -> u64 {
 
 #[test]
 fn one_way_partitions_lose_nothing() {
-    let test = "one_way_partitions_lose_nothing";
-    let Some(mut cluster) = apart(test, 3, "") else { return };
-    let clients = Clients::start(&cluster, WORK);
-    for round in 0..scaled(3, 30) {
-        clients.wait_for_writes(50, RECOVERY_TIMEOUT);
-        let leader = cluster.leader();
-        let other = (leader + 1 + round % 2) % 3;
-        // In turn, drop packets to the leader, from the leader, and from the leader to one
-        // follower.
-        match round % 3 {
-            0 => (0..3).filter(|n| *n != leader).for_each(|n| machines(&cluster).cut_one_way(n, leader)),
-            1 => (0..3).filter(|n| *n != leader).for_each(|n| machines(&cluster).cut_one_way(leader, n)),
-            _ => machines(&cluster).cut_one_way(leader, other),
+    apart("one_way_partitions_lose_nothing", 3, |mut cluster| {
+        let clients = Clients::start(&cluster, WORK);
+        for round in 0..scaled(3, 30) {
+            clients.wait_for_writes(50, RECOVERY_TIMEOUT);
+            let leader = cluster.leader();
+            let other = (leader + 1 + round % 2) % 3;
+            // In turn, drop packets to the leader, from the leader, and from the leader to one
+            // follower.
+            match round % 3 {
+                0 => (0..3).filter(|n| *n != leader).for_each(|n| machines(&cluster).cut_one_way(n, leader)),
+                1 => (0..3).filter(|n| *n != leader).for_each(|n| machines(&cluster).cut_one_way(leader, n)),
+                _ => machines(&cluster).cut_one_way(leader, other),
+            }
+            let pause = clients.wait_for_writes(10, RECOVERY_TIMEOUT);
+            std::thread::sleep(Duration::from_secs(1));
+            machines(&cluster).mend();
+            println!("round {round}: writes again after {pause:?}");
         }
-        let pause = clients.wait_for_writes(10, RECOVERY_TIMEOUT);
-        std::thread::sleep(Duration::from_secs(1));
-        machines(&cluster).mend();
-        println!("round {round}: writes again after {pause:?}");
-    }
-    clients.settle(&mut cluster);
+        clients.settle(&mut cluster);
+    });
 }

@@ -365,7 +365,7 @@ async fn live(
     if rotten {
         tokio::spawn(repair::run(node.clone(), directory.clone(), machine));
     }
-    let writes = Writes::new(cluster.clone(), node.name(), &*randomness);
+    let writes = Writes::new(cluster.clone(), node.name(), &*randomness).impatient();
     if !node.restored.load(Ordering::Relaxed) {
         Client { node: node.clone(), cluster: cluster.clone(), writes, directory, seed: rng.next() }.start(WRITERS);
     }

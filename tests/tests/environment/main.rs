@@ -1,5 +1,7 @@
 //! Tests that a node stays up when its environment misbehaves: networks, disks, peers and clients.
 
 mod clients;
+mod peers;
+mod raft_log;
 
 use bindery_tests::support;

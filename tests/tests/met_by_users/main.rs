@@ -4,6 +4,7 @@
 mod access;
 mod admission;
 mod connections;
+mod consensus;
 mod damage;
 mod environment;
 mod first_start;

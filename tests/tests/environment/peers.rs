@@ -1,0 +1,142 @@
+//! Slow and vanished peers and administrators.
+
+use std::io::Write;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use bindery_tests::client::Client;
+use bindery_tests::count::scaled;
+use bindery_tests::process::{
+    ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, free_port, signal,
+};
+use bindery_tests::proxy::{Proxy, in_front_of};
+use bindery_wire::request::ChangeOperation::Replace;
+use rustix::process::Signal;
+
+use crate::support::*;
+
+/// Makes a node purge its log within seconds.
+pub const SHORT_LOG: &str = "[raft]\nretain_log = \"1MiB\"\ncheckpoint_s = 1\n";
+
+/// Returns whether to skip a test that mostly waits for a long timeout, or needs many sockets.
+pub fn is_small_run() -> bool {
+    scaled(0, 1) == 0
+}
+
+/// Adds `kib` KiB to the log.
+pub fn write_kib(node: &Node, kib: usize) {
+    let photo = "x".repeat(kib << 10);
+    Client::admin(node.ldap).unwrap().modify(&dn("u0"), &[(Replace, "jpegPhoto", &[&photo])]).unwrap().ok();
+}
+
+/// Returns a log index from the node's own status.
+pub fn index(node: &Node, field: &str) -> u64 {
+    let status: serde_json::Value =
+        serde_json::from_slice(&node.admin(&["status", "--local", "-o", "json"]).stdout).unwrap();
+    let own = status["nodes"].as_array().unwrap().iter().find(|own| own["name"] == node.name.as_str());
+    own.unwrap()[field].as_u64().unwrap_or_default()
+}
+
+fn proxied(extra: &str) -> (ProcessCluster, Vec<Proxy>) {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { extra: extra.into(), ..ClusterOptions::default() });
+    let proxies = in_front_of(&cluster);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.wait_ready(Duration::from_secs(60));
+    load(&cluster.nodes[0], &people(1));
+    cluster.equal_dumps();
+    (cluster, proxies)
+}
+
+#[test]
+fn a_slow_follower_gets_a_snapshot_instead_of_pinning_the_log() {
+    let (cluster, proxies) = proxied(SHORT_LOG);
+    let at = cluster.leader();
+    let (leader, slow, proxy) = (&cluster.nodes[at], &cluster.nodes[(at + 1) % 3], &proxies[(at + 1) % 3]);
+    // This is fast enough for pings, so the connection never fails by itself.
+    proxy.throttle(Some(700 << 10));
+    eventually(leader, |leader| {
+        (0..4).for_each(|_| write_kib(leader, 400));
+        index(leader, "purged") > index(slow, "applied") && slow.output().contains("receiving a snapshot")
+    });
+    has(&cluster.output(), "too far behind");
+    proxy.throttle(None);
+    cluster.equal_dumps();
+}
+
+#[test]
+fn neither_a_lagging_node_nor_a_slow_majority_fails_a_write() {
+    let (cluster, proxies) = proxied("");
+    let at = cluster.leader();
+    let (leader, lagging) = (&cluster.nodes[at], (at + 1) % 3);
+    let mut client = Client::admin(cluster.nodes[lagging].ldap).unwrap();
+    proxies[lagging].throttle(Some(100 << 10));
+    write_kib(leader, 100);
+    let schema = "attributetype ( 1.3.6.1.4.1.32473.1 NAME 'badge' SUP name )\n\
+                  objectclass ( 1.3.6.1.4.1.32473.2 NAME 'visitor' SUP top STRUCTURAL MUST badge )\n";
+    leader.admin_ok(&["schema", "add", &file(leader, "badge.schema", schema)]);
+    client.add(&format!("badge=7,{SUFFIX}"), &[("objectClass", &["visitor"]), ("badge", &["7"])]).unwrap().ok();
+
+    // This write takes longer than one waits without a quorum.
+    proxies[(at + 2) % 3].throttle(Some(100 << 10));
+    write_kib(leader, 180);
+}
+
+#[test]
+fn a_command_without_a_deadline_notices_that_its_node_is_gone() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    signal(node.pid(), Signal::STOP);
+    let mut command = Command::new("timeout");
+    command.arg("20").arg(&node.program).args(["verify", "--repair", "--timeout", "1", "--data"]).arg(node.data());
+    fails(&command.output().unwrap(), "outcome unknown: the connection went silent");
+}
+
+#[test]
+fn a_vanished_administrator_loses_its_slot_and_a_blocked_one_does_not() {
+    if is_small_run() {
+        return;
+    }
+    let cluster = loaded(single(), &people(20_000));
+    let node = &cluster.nodes[0];
+    let (proxy, password) = (Proxy::new(free_port(), node.grpc), file(node, "password", ADMIN_PASSWORD));
+    let remote = |arguments: &[&str], address: std::net::SocketAddr| {
+        let mut command = bindery(arguments);
+        command.args(["--endpoint", &address.to_string(), "--user", ADMIN_DN, "--password-file", &password]);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap()
+    };
+    let unread = remote(&["dump"], node.grpc);
+    let mut vanishing = remote(&["load", "-"], proxy.address);
+    vanishing.stdin.as_mut().unwrap().write_all(people(1_000).as_bytes()).unwrap();
+    let input = file(node, "one.ldif", person("new", HASH));
+    eventually(node, |node| text(&node.admin(&["load", "--dry-run", &input])).contains("another load is running"));
+    proxy.half_open();
+    vanishing.kill().unwrap();
+    vanishing.wait().unwrap();
+    eventually(node, |node| node.admin(&["load", &input]).status.success());
+    assert!(unread.wait_with_output().unwrap().status.success());
+}
+
+#[test]
+fn a_replacement_ends_when_the_new_node_dies() {
+    if is_small_run() {
+        return;
+    }
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..ClusterOptions::default() });
+    let address = cluster.nodes[1].grpc.to_string();
+    // The new node looks for the cluster in the wrong place, so it never catches up.
+    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let [right, wrong] = [cluster.nodes[0].grpc, nobody.local_addr().unwrap()].map(|at| format!("node1={at}"));
+    edit_config(&cluster.nodes[1], |text| text.replace(&right, &wrong));
+    for node in &mut cluster.nodes {
+        edit_config(node, |text| text.replace("expect = 2", "expect = 1"));
+        node.start();
+    }
+    let [old, new] = &mut cluster.nodes[..] else { unreachable!() };
+    eventually(old, |node| Client::admin(node.ldap).is_ok());
+    let mut command = Command::new("timeout");
+    command.arg("60").arg(&old.program).args(["member", "replace", "node1", "node2", &address, "--data"]);
+    let replacing = command.arg(old.data()).stderr(Stdio::piped()).spawn().unwrap();
+    eventually(old, |node| node.admin_ok(&["member", "list"]).contains("node2"));
+    new.kill();
+    fails(&replacing.wait_with_output().unwrap(), "no longer answers");
+}

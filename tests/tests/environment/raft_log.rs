@@ -1,0 +1,106 @@
+//! States and memberships that do not fit the Raft log.
+
+use std::fs;
+use std::net::TcpListener;
+use std::process::Command;
+use std::time::Duration;
+
+use bindery_proto::raft::join_reply::Result as Joined;
+use bindery_proto::raft::meeting_client::MeetingClient;
+use bindery_proto::raft::{JoinRequest, Member};
+use bindery_raft::{Network, TcpNetwork};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster};
+
+use crate::peers::{SHORT_LOG, index, is_small_run, write_kib};
+use crate::support::*;
+
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Loads the directory and runs `work`. Then stops the first node, and gives it back the store
+/// that it had before.
+fn with_an_old_store(options: ClusterOptions, work: impl FnOnce(&Node)) -> ProcessCluster {
+    let mut cluster = ProcessCluster::start(options);
+    let (store, copy) = (cluster.nodes[0].data().join("store"), cluster.path().join("old-store"));
+    cluster.nodes[0].stop();
+    assert!(Command::new("cp").arg("-a").args([&store, &copy]).status().unwrap().success());
+    cluster.nodes[0].start();
+    cluster.wait_ready(START_TIMEOUT);
+    load(&cluster.nodes[0], &people(1));
+    work(&cluster.nodes[0]);
+    cluster.nodes[0].stop();
+    fs::remove_dir_all(&store).unwrap();
+    fs::rename(copy, store).unwrap();
+    cluster
+}
+
+#[test]
+fn recovery_refuses_a_store_that_is_older_than_the_log() {
+    let cluster = with_an_old_store(ClusterOptions { extra: SHORT_LOG.into(), ..single() }, |node| {
+        let loaded = index(node, "applied");
+        eventually(node, |node| {
+            write_kib(node, 400);
+            index(node, "purged") > loaded
+        });
+    });
+    let config = cluster.nodes[0].directory.join("bindery.toml");
+    let output = bindery(&["recover", "--force-new-cluster", "--config"]).arg(config).output().unwrap();
+    fails(&output, "the store is older than the log");
+}
+
+#[test]
+fn a_replay_fetches_nothing_from_another_cluster() {
+    let mut cluster =
+        with_an_old_store(ClusterOptions { nodes: 2, ..ClusterOptions::default() }, |node| write_kib(node, 1));
+    let aside = cluster.path().join("aside");
+    fs::rename(cluster.nodes[0].data(), &aside).unwrap();
+    cluster.nodes[1].kill();
+    cluster.nodes[1].wipe();
+    // Another cluster forms at the same addresses, and writes a longer log.
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.wait_ready(START_TIMEOUT);
+    load(&cluster.nodes[1], &people(2));
+    (0..20).for_each(|_| write_kib(&cluster.nodes[1], 1));
+
+    let node = &mut cluster.nodes[0];
+    node.kill();
+    node.wipe();
+    fs::rename(aside, node.data()).unwrap();
+    file(node, "output.log", "");
+    node.start();
+    eventually(node, |node| node.output().contains("fetched"));
+    has(&node.output(), "could not be fetched yet: node2: this node belongs to another cluster");
+}
+
+#[tokio::test]
+async fn the_257th_member_is_refused() {
+    if is_small_run() {
+        return;
+    }
+    let mut cluster = loaded(single(), &people(1));
+    let sockets: Vec<_> = (0..256).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    let member = |(n, socket): (usize, &TcpListener)| Member {
+        name: format!("replica{n}"),
+        address: socket.local_addr().unwrap().to_string(),
+        incarnation: vec![n as u8; 16].into(),
+        replica: true,
+    };
+    let members: Vec<Member> = sockets.iter().enumerate().map(member).collect();
+    let peers: Vec<String> = members.iter().map(|member| format!("\"{}={}\", ", member.name, member.address)).collect();
+    edit_config(&cluster.nodes[0], |text| text.replace("peers = [", &format!("peers = [{}", peers.concat())));
+    let restart = |cluster: &mut ProcessCluster| {
+        cluster.nodes[0].kill();
+        cluster.nodes[0].start();
+        cluster.wait_ready(START_TIMEOUT);
+        write_kib(&cluster.nodes[0], 1);
+    };
+    restart(&mut cluster);
+    let mut client = MeetingClient::new(TcpNetwork.connect_for_bulk(&cluster.nodes[0].grpc.to_string()).unwrap());
+    for (count, member) in (2..).zip(members) {
+        match client.join(JoinRequest { member: Some(member) }).await.unwrap().into_inner().result {
+            Some(Joined::Admitted(_)) if count <= 256 => {}
+            Some(Joined::Refused(why)) if count == 257 => has(&why, "at most 256 members"),
+            other => panic!("member {count}: {other:?}"),
+        }
+    }
+    restart(&mut cluster);
+}

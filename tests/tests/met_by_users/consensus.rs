@@ -1,0 +1,79 @@
+//! A lost quorum, and the addresses of new members.
+
+use std::net::TcpListener;
+use std::time::{Duration, Instant};
+
+use bindery_tests::client::{Client, Outcome, search};
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, signal};
+use bindery_wire::oid::extended::PASSWORD_MODIFY;
+use bindery_wire::request::ChangeOperation::Replace;
+use rustix::process::Signal;
+
+use crate::support::*;
+
+#[track_caller]
+fn promptly(request: impl FnOnce() -> std::io::Result<Outcome>) -> Outcome {
+    let began = Instant::now();
+    let outcome = request().unwrap();
+    assert!(began.elapsed() < Duration::from_secs(2), "{outcome:?} took {:?}", began.elapsed());
+    outcome
+}
+
+#[test]
+fn u16_without_a_quorum_clients_get_their_answer_within_two_seconds() {
+    let cluster = loaded(with_tls(), &people(1));
+    let alone = (cluster.leader() + 1) % 3;
+    let node = &cluster.nodes[alone];
+    eventually(node, |node| found(node, "(uid=u0)") == Some(1));
+    let others = |what| (0..3).filter(|n| *n != alone).for_each(|n| signal(cluster.nodes[n].pid(), what));
+    let (mut user, [mut writer, mut reader]) = (login(node, "u0"), [(); 2].map(|()| Client::admin(node.ldap).unwrap()));
+    let mut describe = |text| writer.modify(SUFFIX, &[(Replace, "description", &[text])]);
+    describe("before").unwrap().ok();
+
+    others(Signal::STOP);
+    std::thread::scope(|scope| {
+        scope.spawn(|| promptly(|| user.extended(PASSWORD_MODIFY, None)).is(51));
+        scope.spawn(|| promptly(|| Ok(reader.search(&search(SUFFIX, "(uid=u0)").strict())?.outcome)).is(52));
+        // The first write may still reach the leader's socket.
+        assert!(matches!(promptly(|| describe("in flight")).code, 51 | 52));
+        eventually(node, |node| answers(node, "/ready?write", 503, ""));
+        promptly(|| describe("refused")).is(51);
+    });
+    others(Signal::CONT);
+    assert!(!cluster.equal_dumps().contains("description: refused"));
+    login(node, "u0");
+}
+
+#[test]
+fn u113_the_address_given_to_member_add_outlasts_a_wrong_configuration() {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..ClusterOptions::default() });
+    let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (right, wrong) = (cluster.nodes[1].grpc.to_string(), nobody.local_addr().unwrap());
+    let peer = format!(", \"node2={right}\"");
+    for (node, listed) in cluster.nodes.iter_mut().zip([String::new(), format!(", \"node2={wrong}\"")]) {
+        edit_config(node, |text| text.replace("expect = 2", "expect = 1").replace(&peer, &listed));
+        node.start();
+    }
+    eventually(&cluster.nodes[0], |node| node.admin(&["member", "add", "node2", &right, "--replica"]).status.success());
+    cluster.wait_ready(Duration::from_secs(30));
+    eventually(&cluster.nodes[1], |node| node.output().contains(&format!("but not at {wrong}")));
+    has(&cluster.nodes[0].admin_ok(&["member", "list"]), &right);
+}
+
+#[test]
+fn u113_correcting_the_configuration_helps_a_node_that_was_never_reached() {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..ClusterOptions::default() });
+    let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
+    let [right, wrong] = [cluster.nodes[1].grpc, nobody.local_addr().unwrap()].map(|at| format!("node2={at}"));
+    edit_config(&cluster.nodes[1], |text| text.replace(&right, &wrong));
+    for node in &mut cluster.nodes {
+        edit_config(node, |text| text.replace("expect = 2", "expect = 1"));
+        node.start();
+    }
+    // Only a member has a log.
+    eventually(&cluster.nodes[1], |node| node.data().join("raft/log").exists());
+    cluster.nodes[1].stop();
+    edit_config(&cluster.nodes[1], |text| text.replace(&wrong, &right));
+    cluster.nodes[1].start();
+    cluster.wait_ready(Duration::from_secs(30));
+}
