@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 
 use crate::error::CtlError;
 use crate::tls::{Authorities, ClientTls, KeyPair, speaks_tls};
-use crate::{password, resolve};
+use crate::{output, password, resolve};
 
 /// A node's default data directory.
 pub const DEFAULT_DATA: &str = "/var/lib/bindery";
@@ -304,6 +304,9 @@ impl Dialer {
         while let Some(target) = self.targets.pop_front() {
             match dial(&target, &self).await {
                 Ok(channel) => {
+                    if matches!(target, Target::Socket(_)) && self.credentials.0.is_some() {
+                        output::note(&format!("note: --user is not checked, because {target} needs no login"));
+                    }
                     let client = AdminClient::with_interceptor(channel, self.credentials.clone())
                         .max_decoding_message_size(MESSAGE_MAX_BYTES)
                         .max_encoding_message_size(MESSAGE_MAX_BYTES);
@@ -379,6 +382,7 @@ async fn dial(target: &Target, dialer: &Dialer) -> Result<Channel, String> {
         match target {
             Target::Socket(path) => dial_socket(path.clone(), dialer.timeout).await,
             Target::Address(address) => {
+                check_address(address)?;
                 let endpoint = Endpoint::from_shared(format!("http://{address}"))
                     .map_err(|_| "expected HOST:PORT, such as 127.0.0.1:17389".to_owned())?;
                 let endpoint = with_pings(endpoint, dialer.timeout);
@@ -401,6 +405,22 @@ fn with_pings(endpoint: Endpoint, timeout: Duration) -> Endpoint {
         .http2_keep_alive_interval(timeout.min(PING_INTERVAL))
         .keep_alive_timeout(timeout)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
+}
+
+/// Names the usual mistakes in an endpoint.
+fn check_address(address: &str) -> Result<(), String> {
+    let mistake = match address.split_once("://") {
+        Some((scheme, _)) if scheme.starts_with("ldap") => {
+            "commands use the gRPC port (grpc.listen), not an LDAP URL".to_owned()
+        }
+        _ if address.starts_with(['/', '.']) || address.starts_with("unix:/") => {
+            "for a socket, pass its folder with --data".to_owned()
+        }
+        Some((scheme, _)) => format!("omit \"{scheme}://\" (--ca turns on TLS)"),
+        None if !address.contains(':') || address.ends_with([':', ']']) => "the port is missing".to_owned(),
+        None => return Ok(()),
+    };
+    Err(format!("expected HOST:PORT, such as {DEFAULT_ENDPOINT}; {mistake}"))
 }
 
 /// Connects without TLS. If the client has a password, the peer must be on loopback and must

@@ -104,7 +104,13 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
             }
         }
         MemberAction::Remove { name } => {
+            // Ask first, because the connected node may be the one that leaves.
+            let before = connection.read(StatusRequest { local: true, activity: false }, Client::get_status).await?;
             connection.change(RemoveMemberRequest { name: name.clone() }, Client::remove_member).await?;
+            let voters = before.nodes.iter().filter(|node| node.voter && node.name != name).count();
+            if let Some(advice) = even_voters(voters) {
+                output::note(&format!("note: {advice}"));
+            }
             match format {
                 Format::Json => output::json(&serde_json::json!({ "removed": name })),
                 Format::Table => {
@@ -135,6 +141,13 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
             }
         }
     }
+}
+
+/// Returns advice if a cluster has an even number of voters.
+pub fn even_voters(voters: usize) -> Option<String> {
+    let remedy = if voters == 2 { "add a third" } else { "add or remove one" };
+    (voters > 0 && voters.is_multiple_of(2))
+        .then(|| format!("{voters} voters tolerate no more failures than {}; {remedy}", voters - 1))
 }
 
 async fn list(mut connection: Connection, format: Format) -> Result<(), CtlError> {

@@ -105,7 +105,10 @@ fn offer(
     let role = caller.and_then(|caller| caller.certificate.as_ref()).map(|certificate| certificate.identity.role);
     match listener {
         Listener::Socket => return Ok(Offer::Trusted),
-        Listener::Tcp { trust_loopback: true } if from_loopback => return Ok(Offer::Trusted),
+        // A login that is offered is checked, so that a wrong one does not seem to work.
+        Listener::Tcp { trust_loopback: true } if from_loopback && metadata.get_bin(USER_METADATA).is_none() => {
+            return Ok(Offer::Trusted);
+        }
         Listener::Tcp { .. } => {}
     }
     match (role, permission) {

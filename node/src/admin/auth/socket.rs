@@ -4,19 +4,20 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixSocket};
+
+/// The length of the queue of new connections. A node has few administrators.
+const BACKLOG: u32 = 1024;
 
 /// Listens at `path` with mode 0600. Replaces any existing socket, because the lock on the data
 /// directory proves that its process has exited.
 pub fn bind(path: &Path) -> std::io::Result<UnixListener> {
-    // Bind to a temporary name, so that clients do not connect before the mode is set. Socket
-    // paths have a length limit, so this name must not be longer than the final one.
-    let temporary = path.with_file_name("admin.new");
-    remove(&temporary)?;
-    let listener = UnixListener::bind(&temporary)?;
-    std::fs::set_permissions(&temporary, std::fs::Permissions::from_mode(0o600))?;
-    std::fs::rename(&temporary, path)?;
-    Ok(listener)
+    remove(path)?;
+    let socket = UnixSocket::new_stream()?;
+    socket.bind(path)?;
+    // Nobody can connect before `listen`, whatever the umask.
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
+    socket.listen(BACKLOG)
 }
 
 fn remove(path: &Path) -> std::io::Result<()> {
@@ -39,6 +40,5 @@ mod tests {
         let _second = bind(&path).unwrap();
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         tokio::net::UnixStream::connect(&path).await.unwrap();
-        assert!(!dir.path().join("admin.new").exists());
     }
 }

@@ -45,6 +45,8 @@ impl SlowSearches {
             return;
         }
         let filter = cut(filter.map_values(&|_, _| b"?".to_vec()).to_string(), SHAPE_BYTES_MAX);
+        // The client chooses the attribute names, and any program may print them.
+        let filter = bindery_ctl::output::escaped(&filter);
         if self.count(&filter, cost, took, Instant::now()) {
             let ms = took.as_millis() as u64;
             let SearchCost { entries, candidates } = cost;

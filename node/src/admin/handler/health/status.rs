@@ -29,6 +29,10 @@ const CERTIFICATE_WARNING: Duration = Duration::from_secs(21 * 24 * 3600);
 const CERTIFICATE_CRITICAL: Duration = Duration::from_secs(3 * 24 * 3600);
 /// The tolerated clock skew. Account lockouts and password expiry depend on every node's clock.
 const CLOCK_SKEW_WARNING: Duration = Duration::from_secs(5);
+/// A filter deserves an index once it has been used this often or has taken this long in total.
+/// An operator's occasional search reaches neither.
+const UNINDEXED_WARNING_SEARCHES: u64 = 100;
+const UNINDEXED_WARNING_US: u64 = 5_000_000;
 
 /// Runs the checks on `status` and returns all findings, including passed checks. `local` means
 /// that only one node was queried. `now_s` is the Unix time.
@@ -62,7 +66,9 @@ fn leader(status: &StatusReply) -> HealthFinding {
 fn members(status: &StatusReply) -> HealthFinding {
     let away: Vec<&str> = status.nodes.iter().filter(|node| !node.reachable).map(|node| node.name.as_str()).collect();
     if away.is_empty() {
-        return ok("members", "", format!("all {} nodes answer", status.nodes.len()));
+        let advice = bindery_ctl::member::even_voters(status.nodes.iter().filter(|node| node.voter).count());
+        let advice = advice.map(|advice| format!(", but {advice}")).unwrap_or_default();
+        return ok("members", "", format!("all {} nodes answer{advice}", status.nodes.len()));
     }
     let voters = status.nodes.iter().filter(|node| node.voter);
     let (all, up) = voters.fold((0, 0), |(all, up), node| (all + 1, up + u32::from(node.reachable)));
@@ -207,9 +213,11 @@ fn clock(node: &NodeStatus) -> Option<HealthFinding> {
 }
 
 fn expiry(node: &NodeStatus, certificate: &CertificateStatus, now_s: u64) -> HealthFinding {
-    let left_s = u64::try_from(certificate.expires_s).unwrap_or(0).saturating_sub(now_s);
-    let what =
-        format!("the certificate of {} expires in {}", certificate.purpose, age_text(Duration::from_secs(left_s)));
+    let expires_s = u64::try_from(certificate.expires_s).unwrap_or(0);
+    let left_s = expires_s.saturating_sub(now_s);
+    let time = age_text(Duration::from_secs(expires_s.abs_diff(now_s)));
+    let when = if left_s == 0 { format!("expired {time} ago") } else { format!("expires in {time}") };
+    let what = format!("the certificate of {} {when}", certificate.purpose);
     let level = match Duration::from_secs(left_s) {
         left if left < CERTIFICATE_CRITICAL => HealthLevel::Critical,
         left if left < CERTIFICATE_WARNING => HealthLevel::Warning,
@@ -226,7 +234,11 @@ fn expiry(node: &NodeStatus, certificate: &CertificateStatus, now_s: u64) -> Hea
 
 fn unindexed(node: &NodeStatus) -> Option<HealthFinding> {
     let activity = node.activity.as_ref()?;
-    let Some(worst) = activity.searches.iter().find(|shape| shape.unindexed > 0) else {
+    let mut shapes = activity.searches.iter().filter(|shape| shape.unindexed > 0);
+    let costly = shapes
+        .clone()
+        .find(|shape| shape.unindexed >= UNINDEXED_WARNING_SEARCHES || shape.time_us >= UNINDEXED_WARNING_US);
+    let Some(worst) = costly.or(shapes.next()) else {
         return Some(ok("indexes", &node.name, "no search lacked an index".to_owned()));
     };
     let what = format!(
@@ -236,6 +248,9 @@ fn unindexed(node: &NodeStatus) -> Option<HealthFinding> {
         worst.searches,
         worst.time_us / 1_000 / worst.searches.max(1)
     );
+    if costly.is_none() {
+        return Some(ok("indexes", &node.name, what));
+    }
     let remedy =
         "index the attributes in the filter (\"bindery index add ATTR eq,sub\"); \"bindery explain\" shows what helps";
     Some(finding("indexes", &node.name, HealthLevel::Warning, what, remedy))
@@ -284,6 +299,12 @@ mod tests {
 
     fn one(check: &str, node: &str, level: HealthLevel) -> Vec<(String, String, HealthLevel)> {
         vec![(check.to_owned(), node.to_owned(), level)]
+    }
+
+    #[test]
+    fn an_expired_certificate_is_called_expired() {
+        let certificate = CertificateStatus { purpose: "ldap.tls".into(), expires_s: NOW_S as i64 - 3 * 86_400 };
+        assert_eq!(expiry(&node("a"), &certificate, NOW_S).what, "the certificate of ldap.tls expired 3 days ago");
     }
 
     #[test]
