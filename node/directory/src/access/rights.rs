@@ -24,8 +24,8 @@ impl Rights {
     pub const DELETE: Rights = Rights(1 << 6);
     /// `w`: add and delete.
     pub const WRITE: Rights = Rights::ADD.with(Rights::DELETE);
-    /// `m`: manage. No operation requires it. It is accepted so that slapd's rules can be copied.
-    const MANAGE: Rights = Rights(1 << 7);
+    /// `m`: manage. On `userPassword`, it makes the client a password administrator.
+    pub const MANAGE: Rights = Rights(1 << 7);
     /// The level `auth`.
     pub const AUTH_LEVEL: Rights = Rights::DISCLOSE.with(Rights::AUTH);
     /// The level `read`, which includes all lower levels.

@@ -25,7 +25,7 @@ use crate::change::op::schema_change;
 use crate::change::op::session_open;
 use crate::change::op::upkeep;
 use crate::change::op::verify;
-use crate::command::{Body, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, Stamp};
+use crate::command::{Body, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, SetAdmin, Stamp};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::state::digest;
 use crate::tree::out_of_line::WORKING_COPIES;
@@ -237,7 +237,11 @@ impl Batch {
             Operation::ClockAccept(_) => clock_accept::apply(&context),
             Operation::PasswordTried(tried) => account::password_tried(self, &context, tried),
             Operation::AccountUnlock(unlock) => account::unlock(self, &context, unlock),
+            Operation::PasswordRehash(rehash) => account::rehash(self, &context, rehash),
         };
+        if command.admin_password.is_some() && done.is_ok() && context.identity == Identity::Admin {
+            configure::set_admin(self, &context, SetAdmin { dn: None, password: command.admin_password })?;
+        }
         done.map(Decided::Done)
     }
 

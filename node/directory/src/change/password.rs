@@ -4,10 +4,10 @@
 
 use super::batch::Batch;
 use super::context::Context;
-use crate::access::Identity;
+use crate::access::{Identity, Rights};
 use crate::error::{OpError, Stop};
 use crate::password_policy::{AccountState, DISABLED, PasswordPolicy, PasswordRefusal, governing};
-use crate::settings::RELATIONS_LEVEL;
+use crate::settings::{CONFORMANCE_LEVEL, RELATIONS_LEVEL};
 use crate::tree::stamp;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::schema::{AttrId, Schema};
@@ -116,6 +116,12 @@ pub(crate) fn modified(
     let before = AccountState::of(new, schema);
     let mut state = before.clone();
     policy.changed(&mut state, by_owner, now_us);
+    if batch.state.feature_level >= CONFORMANCE_LEVEL {
+        // A self-service portal has only `write`, and sets passwords that their owners chose.
+        state.reset = state.reset && batch.asker(&context.identity).on_id(id)?.rights(password).has(Rights::MANAGE);
+        // SSSD reads the lock time to refuse the SSH keys of a disabled account.
+        state.locked_us = before.locked_us.filter(|_| before.disabled);
+    }
     if has == 0 {
         state.changed_us = None;
     }

@@ -33,6 +33,19 @@ pub struct AccountUnlock {
     pub id: u64,
 }
 
+/// Replaces a hash with a stronger one of the same password. The password keeps its age.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct PasswordRehash {
+    /// Id of the account's entry.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// Nothing happens if the entry no longer has this value.
+    #[prost(bytes = "vec", tag = "2")]
+    pub old: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub new: Vec<u8>,
+}
+
 /// The password policy's decision on an attempt. The default value means a wrong password.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct BindVerdict {

@@ -1,6 +1,6 @@
 //! The [`Command`] envelope, which wraps an operation with its requester, session and assertion.
 
-use super::account::{AccountUnlock, PasswordTried};
+use super::account::{AccountUnlock, PasswordRehash, PasswordTried};
 use super::bulk_load::{LoadAbort, LoadBegin, LoadCommit, LoadRenew};
 use super::cluster::{ClockAccept, FeatureRaise, SessionOpen, Upkeep, Verify};
 use super::configure::{Bootstrap, SchemaAdd, SchemaDrop, SetAdmin, SetSetting, Suffix};
@@ -32,7 +32,7 @@ pub struct Command {
     pub requester: Option<Requester>,
     #[prost(
         oneof = "Operation",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 40, 42, 43, 50, 51, 60"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 40, 42, 43, 50, 51, 52, 60"
     )]
     pub operation: Option<Operation>,
     /// Makes it safe to retry the command if its outcome is unknown. Idempotent commands omit it.
@@ -44,6 +44,10 @@ pub struct Command {
     /// The address of the client, for the history.
     #[prost(string, tag = "5")]
     pub client: String,
+    /// A hash that becomes the administrator's password if the operation succeeds. A write to the
+    /// administrator's entry sets it, so that both change together. Needs feature level 3.
+    #[prost(bytes = "vec", optional, tag = "9")]
+    pub admin_password: Option<Vec<u8>>,
 }
 
 impl Command {
@@ -205,6 +209,9 @@ pub enum Operation {
     /// Unlocks an account.
     #[prost(message, tag = "51")]
     AccountUnlock(AccountUnlock),
+    /// Replaces a weak hash. Needs feature level 3.
+    #[prost(message, tag = "52")]
+    PasswordRehash(PasswordRehash),
     /// Continues to update references and to trim the history. Needs feature level 2.
     #[prost(message, tag = "60")]
     Upkeep(Upkeep),

@@ -17,7 +17,7 @@ mod log_entry;
 mod reply;
 
 pub use crate::tree::position::LogPosition;
-pub use account::{AccountUnlock, BindVerdict, PasswordEvent, PasswordTried};
+pub use account::{AccountUnlock, BindVerdict, PasswordEvent, PasswordRehash, PasswordTried};
 pub use bulk_load::{Digest, LoadAbort, LoadBegin, LoadBegun, LoadCommit, LoadRenew, LoadTerms};
 pub use cluster::{ClockAccept, FeatureRaise, SessionOpen, Upkeep, Verify};
 pub use configure::{Bootstrap, SchemaAdd, SchemaDefinition, SchemaDrop, SetAdmin, SetSetting, Suffix};

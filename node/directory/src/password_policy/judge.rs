@@ -88,6 +88,14 @@ fn push_distinct(times: &mut Vec<i64>, time_us: i64) {
     times.push(times.last().map_or(time_us, |last| time_us.max(last + 1)));
 }
 
+impl AccountState {
+    /// Returns the time from which the account's open connections have no rights. Only deliberate
+    /// locks count. Otherwise anybody could cut off a service by guessing its password.
+    pub fn access_ends_us(&self) -> Option<i64> {
+        if self.disabled || self.locked_us == Some(PERMANENT_LOCK_US) { Some(i64::MIN) } else { self.ends_us }
+    }
+}
+
 impl PasswordPolicy {
     /// Returns the account's current lock, if any (7.1). As in OpenLDAP, the delay after a failure
     /// (7.7) is a short lock, so that no connection has to wait.

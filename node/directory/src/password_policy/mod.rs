@@ -8,6 +8,7 @@
 mod account;
 mod judge;
 mod policy;
+mod rules;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ pub use account::{Account, AccountState};
 pub(crate) use account::{DISABLED, account, governing, remembered};
 pub use judge::{Lock, PasswordRefusal};
 pub use policy::{PasswordPolicy, QualityCheck};
+pub use rules::{BrokenRule, ContentRules};
 
 /// The maximum number of failure times, and of grace login times, per account. It overrides the
 /// policy, because every failed bind rewrites the entry.

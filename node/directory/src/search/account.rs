@@ -3,7 +3,7 @@
 use crate::access::{Identity, Rights};
 use crate::command::{Add, AttributeValues};
 use crate::error::DirectoryError;
-use crate::password_policy::{self, Account, AccountState, PasswordPolicy, account, governing};
+use crate::password_policy::{self, Account, AccountState, DISABLED, PasswordPolicy, account, governing};
 use crate::state::view::ReadView;
 use crate::tree::stamp;
 
@@ -20,6 +20,25 @@ impl ReadView {
         let rights = self.asker(identity).on_id(id)?;
         let password = self.config.schema.attribute_id(b"userPassword");
         Ok(password.is_some_and(|password| rights.rights(password).has(Rights::WRITE)))
+    }
+
+    /// Returns whether `identity` is a password administrator for entry `id`.
+    pub fn manages_password(&self, identity: &Identity, id: u64) -> Result<bool, DirectoryError> {
+        let rights = self.asker(identity).on_id(id)?;
+        let password = self.config.schema.attribute_id(b"userPassword");
+        Ok(password.is_some_and(|password| rights.rights(password).has(Rights::MANAGE)))
+    }
+
+    /// Returns [`AccountState::access_ends_us`] for entry `id`. The access of a deleted account
+    /// has ended.
+    pub fn access_ends_us(&self, id: u64) -> Result<Option<i64>, DirectoryError> {
+        let locks = [DISABLED, "pwdAccountLockedTime", "pwdEndTime"]
+            .map(|name| self.config.schema.attribute_id(name.as_bytes()));
+        match self.with_entry(id, |entry| entry.operational_attributes().any(|own| locks.contains(&Some(own.id()))))? {
+            None => Ok(Some(i64::MIN)),
+            Some(false) => Ok(None),
+            Some(true) => Ok(self.account(id)?.and_then(|account| account.state.access_ends_us())),
+        }
     }
 
     /// Returns the policy that governs an entry whose `pwdPolicySubentry` is `own`.

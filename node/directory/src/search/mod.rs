@@ -9,6 +9,7 @@
 //! * `root_dse` and `virtuals`, for entries and attributes that are not stored.
 //! * `lookup`, `account` and `assertion`, which read single entries.
 //! * `limits`, `explain_access` and `exposure`, which query the limit and access rules.
+//! * `decoy` and `password_rules`, which serve logins and password changes.
 //! * `walk`, which traverses a subtree for a dump.
 
 pub(crate) mod account;
@@ -16,6 +17,7 @@ pub(crate) mod alias;
 pub(crate) mod assertion;
 pub(crate) mod candidate;
 mod collective;
+mod decoy;
 mod definitions;
 pub(crate) mod emit;
 pub(crate) mod explain_access;
@@ -26,6 +28,7 @@ pub(crate) mod history;
 mod image;
 pub(crate) mod limits;
 pub(crate) mod lookup;
+mod password_rules;
 pub mod plan;
 mod prepare;
 mod present;

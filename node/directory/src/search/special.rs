@@ -32,7 +32,7 @@ impl ReadView {
         Ok(once.get_or_init(|| found).as_ref())
     }
 
-    fn find_special(&self, class: &str, mark: &str) -> Result<Option<Special>, DirectoryError> {
+    pub(super) fn find_special(&self, class: &str, mark: &str) -> Result<Option<Special>, DirectoryError> {
         let schema = &self.config.schema;
         let (Some(class), Some(mark), Some(object_class)) =
             (schema.object_class(class), schema.attribute_id(mark.as_bytes()), schema.object_class_attribute())

@@ -179,6 +179,12 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
         syntax: Syntax::Switch,
     },
     KnownSetting {
+        name: "password.rehash",
+        default: OFF,
+        about: "Whether a login replaces a weak or fast hash, such as {SSHA}, with one of password.scheme",
+        syntax: Syntax::Switch,
+    },
+    KnownSetting {
         name: "password.scheme",
         default: "{ARGON2}",
         about: "How new passwords are hashed",
@@ -193,7 +199,7 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
     KnownSetting {
         name: "password.throttle",
         default: "on",
-        about: "Whether LDAP logins to an account are slowed down after many wrong passwords",
+        about: "Whether LDAP logins are slowed down after many wrong passwords",
         syntax: Syntax::Switch,
     },
     KnownSetting {
@@ -435,6 +441,8 @@ pub struct InForce {
     pub checks_added_content: bool,
     /// Logins are slowed down after many wrong passwords.
     pub throttles_guessing: bool,
+    /// A login replaces a weak or fast hash.
+    pub rehashes: bool,
     /// When new passwords are screened.
     pub screen: Screen,
     /// The scheme for hashing new passwords.
@@ -467,6 +475,7 @@ impl InForce {
             change_log: understood(values, "log.access", |value| Some(value == "changes")),
             checks_added_content: understood(values, "access.add_content", switch),
             throttles_guessing: understood(values, "password.throttle", switch),
+            rehashes: understood(values, "password.rehash", switch),
             screen: understood(values, "password.screen", Screen::find),
             note_success_s: understood(values, "password.last_success", period),
             reveals_lockout: understood(values, "password.policy_tells_lock", switch),

@@ -31,6 +31,7 @@ pub struct ReadView {
     pub(crate) applied_index: u64,
     /// The time of the last command.
     pub(crate) time_us: u64,
+    feature_level: u32,
     pub(crate) history: Option<History>,
     pub(crate) repairs: Arc<Vec<Repair>>,
 }
@@ -45,10 +46,16 @@ impl ReadView {
             schema_time_us: state.schema_time_us,
             specials: Arc::default(),
             time_us: state.time_us,
+            feature_level: state.feature_level,
             history: state.history,
             repairs: state.repairs.clone(),
             applied_index: state.applied.map_or(0, |position| position.index),
         }
+    }
+
+    /// Returns the cluster's feature level in this version.
+    pub fn feature_level(&self) -> u32 {
+        self.feature_level
     }
 
     /// Returns the underlying view of the store.

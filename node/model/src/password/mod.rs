@@ -21,7 +21,7 @@ use subtle::ConstantTimeEq;
 pub use argon::hash_argon2id;
 pub use common::{MIN_LENGTH_ADVISED, is_common};
 pub use scheme::{Scheme, UnknownSchemeName};
-pub use stored::{clear_of, cost_kib, defect, is_clear, is_costly, is_slow, is_weak, scheme_of, verify};
+pub use stored::{clear_of, cost_kib, defect, is_clear, is_costly, is_outdated, is_slow, is_weak, scheme_of, verify};
 
 /// Longer passwords never match. Some schemes take time quadratic in the password's length.
 pub const MAX_CLEAR_BYTES: usize = 1024;

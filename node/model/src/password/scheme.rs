@@ -68,6 +68,11 @@ impl Scheme {
         }
     }
 
+    /// Returns whether the scheme is designed to make guessing expensive.
+    pub fn is_slow(self) -> bool {
+        matches!(self, Self::Argon2id | Self::Pbkdf2Sha256 | Self::Pbkdf2Sha512)
+    }
+
     /// Returns the memory needed for hashing, or 0 if it is negligible.
     pub fn cost_kib(self) -> u32 {
         if self == Self::Argon2id { argon::HASH_MEMORY_KIB } else { 0 }

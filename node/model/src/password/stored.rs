@@ -33,11 +33,18 @@ pub fn is_clear(stored: &[u8]) -> bool {
 /// Returns whether a leaked value would be easy to crack: cleartext, unsalted, MD5 or DES crypt.
 pub fn is_weak(stored: &[u8]) -> bool {
     let Some((scheme, data)) = split_scheme(stored) else { return true };
+    let data = data.trim_ascii();
     match scheme.to_ascii_uppercase().as_str() {
-        "CLEARTEXT" | "CLEAR" | "SHA" | "MD5" | "SMD5" | "SHA256" | "SHA384" | "SHA512" | "CRYPT-MD5" => true,
-        "CRYPT" => !data.starts_with(b"$") || data.starts_with(b"$1$"),
+        "CLEARTEXT" | "CLEAR" | "SHA" | "MD5" | "SMD5" | "SHA256" | "SHA384" | "SHA512" => true,
+        "CRYPT" | "CRYPT-MD5" | "CRYPT-SHA256" | "CRYPT-SHA512" => !data.starts_with(b"$") || data.starts_with(b"$1$"),
         _ => false,
     }
+}
+
+/// Returns whether a usable value is weak, or a single round of a digest, such as `{SSHA}`. A
+/// thief can test billions of guesses per second against either.
+pub fn is_outdated(stored: &[u8]) -> bool {
+    Stored::parse(stored).is_ok_and(|parsed| !parsed.is_slow() || is_weak(stored))
 }
 
 /// Returns the password if the value is cleartext. See [`is_clear`].

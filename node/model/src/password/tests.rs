@@ -199,3 +199,9 @@ proptest! {
         let _ = verify(format!("{{CRYPT}}{data}").as_bytes(), clear.as_bytes());
     }
 }
+
+#[test]
+fn white_space_does_not_make_a_hash_weak() {
+    assert!(!super::is_weak(b"{CRYPT} $6$salt$hash\n"));
+    assert!(super::is_weak(b"{CRYPT} $1$salt$hash\n"));
+}

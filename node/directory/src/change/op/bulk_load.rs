@@ -124,6 +124,7 @@ pub(crate) fn refuse_conflict(batch: &mut Batch, operation: &Operation) -> Resul
         | Operation::SuffixAdd(_)
         | Operation::SuffixDrop(_)
         | Operation::PasswordTried(_)
+        | Operation::PasswordRehash(_)
         | Operation::AccountUnlock(_) => busy(),
     }
 }

@@ -1,5 +1,6 @@
 //! Changes the cluster-wide configuration: suffixes, administrator, settings and feature level.
 
+use super::account;
 use crate::access::Identity;
 use crate::change::batch::Batch;
 use crate::change::context::Context;
@@ -7,7 +8,7 @@ use crate::command::{Command, Done, FEATURE_LEVEL, FeatureRaise, Operation, SetA
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::history::{ChangeRecord, Difference, History, RecordKind};
 use crate::settings::Configuration;
-use crate::settings::{ID_RANGES, RELATIONS_LEVEL};
+use crate::settings::{CONFORMANCE_LEVEL, ID_RANGES, RELATIONS_LEVEL};
 use crate::settings::{KnownSetting, SettingValue, Settings, SettingsRecord, UNIQUE, Unique};
 use crate::state::view::ReadView;
 use crate::tree::dit;
@@ -58,6 +59,13 @@ pub fn prepare_all(
                 let known = KnownSetting::find(&setting.name)?;
                 if let Some(value) = &mut setting.value {
                     *value = known.check(value, schema)?;
+                    if known.name == "password.rehash"
+                        && value != known.default
+                        && view.feature_level() < CONFORMANCE_LEVEL
+                    {
+                        let why = "password.rehash needs feature level 3: run \"bindery feature raise\" first";
+                        return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
+                    }
                     if known.name == ID_RANGES && value != known.default && view.history.is_none() {
                         let why = "ids.ranges needs feature level 2: run \"bindery feature raise\" first";
                         return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
@@ -150,10 +158,15 @@ fn droppable(records: &impl Records, settings: &Settings, name: &Name) -> Result
 }
 
 pub(crate) fn set_admin(batch: &mut Batch, context: &Context, admin: SetAdmin) -> Result<Done, Stop> {
-    change(batch, context, |record| {
+    let sets_password = admin.password.is_some();
+    let done = change(batch, context, |record| {
         put_admin(record, admin);
         Ok(())
-    })
+    })?;
+    if sets_password {
+        account::copy_admin_password(batch, context)?;
+    }
+    Ok(done)
 }
 
 fn put_admin(record: &mut SettingsRecord, admin: SetAdmin) {
