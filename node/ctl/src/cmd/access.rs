@@ -77,10 +77,13 @@ enum AccessAction {
     /// anonymous-posix: they can also read the names and ids of accounts, groups, netgroups and
     /// mounts. Use this for hosts that look them up without a password.
     ///
+    /// anonymous-sssd: they can also read sudo rules, SSH keys and account locks. Use this for
+    /// SSSD without a bind DN.
+    ///
     /// anonymous-read: they can read everything except passwords.
     #[command(after_help = "Examples:\n  bindery access preset anonymous-posix\n  bindery access preset users")]
     Preset {
-        /// Preset: users, anonymous-posix or anonymous-read
+        /// Preset: users, anonymous-posix, anonymous-sssd or anonymous-read
         #[arg(value_name = "NAME")]
         name: String,
         /// Replace custom rules even if the preset may expose more data; prints the old rules

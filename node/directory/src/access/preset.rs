@@ -66,6 +66,32 @@ const POSIX_ATTRIBUTES: [&str; 26] = [
     "modifyTimestamp",
 ];
 
+/// What SSSD reads in addition: sudo rules, SSH keys, and whether an account may log in.
+const SSSD_ATTRIBUTES: [&str; 18] = [
+    "sudoUser",
+    "sudoHost",
+    "sudoCommand",
+    "sudoRunAs",
+    "sudoRunAsUser",
+    "sudoRunAsGroup",
+    "sudoOption",
+    "sudoNotBefore",
+    "sudoNotAfter",
+    "sudoOrder",
+    "sshPublicKey",
+    "pwdLockout",
+    "pwdLockoutDuration",
+    "pwdAccountLockedTime",
+    "nsAccountLock",
+    "shadowExpire",
+    "host",
+    "ipNetworkNumber",
+];
+
+/// Only their owner can read these. One holds a private key, and the other marks the accounts that
+/// still have a temporary password.
+const PRIVATE_ATTRIBUTES: [&str; 2] = ["userPKCS12", "pwdReset"];
+
 /// A built-in set of access rules. The presets differ in what anonymous clients can read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Preset {
@@ -74,18 +100,21 @@ pub enum Preset {
     Users,
     /// Also the names and ids of accounts and groups.
     AnonymousPosix,
+    /// Also sudo rules, SSH keys and account locks.
+    AnonymousSssd,
     /// Everything but passwords.
     AnonymousRead,
 }
 
 impl Preset {
-    pub const ALL: [Preset; 3] = [Preset::Users, Preset::AnonymousPosix, Preset::AnonymousRead];
+    pub const ALL: [Preset; 4] = [Preset::Users, Preset::AnonymousPosix, Preset::AnonymousSssd, Preset::AnonymousRead];
 
     /// Returns the value of the setting `access.preset` that selects this preset.
     pub fn name(self) -> &'static str {
         match self {
             Preset::Users => "users",
             Preset::AnonymousPosix => "anonymous-posix",
+            Preset::AnonymousSssd => "anonymous-sssd",
             Preset::AnonymousRead => "anonymous-read",
         }
     }
@@ -102,13 +131,23 @@ impl Preset {
         let last = rules.len() - 1;
         match self {
             Preset::Users => {}
-            Preset::AnonymousPosix => {
-                rules.insert(last, Rule { to: attributes(&POSIX_ATTRIBUTES), by: everybody.clone() });
+            Preset::AnonymousPosix | Preset::AnonymousSssd => {
+                let more: &[&str] = if self == Preset::AnonymousSssd { &SSSD_ATTRIBUTES } else { &[] };
+                rules.insert(
+                    last,
+                    Rule { to: attributes(&[&POSIX_ATTRIBUTES[..], more].concat()), by: everybody.clone() },
+                );
                 rules.insert(last + 1, Rule { to: attributes(&["entry"]), by: everybody });
             }
             Preset::AnonymousRead => rules[last].by = everybody,
         }
         rules
+    }
+
+    /// Returns the rules of the first release. Assertions make apply depend on what users can
+    /// read, so these hold until the feature level rises.
+    pub(crate) fn first_rules(self) -> Vec<Rule> {
+        self.rules().into_iter().filter(|rule| rule.to.attributes != PRIVATE_ATTRIBUTES).collect()
     }
 }
 
@@ -143,6 +182,10 @@ fn default_rules() -> Vec<Rule> {
         },
         Rule { to: named(""), by: vec![by(None, Rights::READ_LEVEL)] },
         Rule { to: named(SUBSCHEMA_DN), by: vec![by(None, Rights::READ_LEVEL)] },
+        Rule {
+            to: attributes(&PRIVATE_ATTRIBUTES),
+            by: vec![by(Some(Who::Own), Rights::READ_LEVEL), by(None, Rights::NONE)],
+        },
         Rule { to: Target::default(), by: vec![by(Some(Who::Users), Rights::READ_LEVEL)] },
     ]
 }

@@ -36,6 +36,7 @@ fn presets_grant_the_documented_access() {
     for (preset, expected) in [
         (Preset::Users, [false, false, false, false]),
         (Preset::AnonymousPosix, [true, true, false, false]),
+        (Preset::AnonymousSssd, [true, true, false, false]),
         (Preset::AnonymousRead, [true, true, true, false]),
     ] {
         let rules = preset.rules();
@@ -65,7 +66,7 @@ fn rules_are_formatted_in_openldap_syntax() {
     assert_eq!(text[1], format!("access to attrs={} by * none", PASSWORD_ATTRIBUTES[5..].join(",")));
     assert_eq!(text[2], "access to attrs=shadowLastChange by self write by users read");
     assert_eq!(text[3], "access to dn.base=\"\" by * read");
-    assert_eq!(text[6..], ["access to attrs=entry by * read", "access to * by users read"]);
+    assert_eq!(text[7..], ["access to attrs=entry by * read", "access to * by users read"]);
 }
 
 /// Formatting parsed rules and parsing them again yields the same rules.

@@ -95,9 +95,10 @@ impl ReadView {
     /// Returns true if the rules of `settings` provably reveal nothing that the current rules
     /// hide.
     pub fn reveals_nothing(&self, settings: &Settings) -> bool {
-        let (Some(now), Some(next)) =
-            (&self.config.access.plain, AccessRules::new(&settings.access_rules(), &self.config.schema).plain)
-        else {
+        let (Some(now), Some(next)) = (
+            &self.config.access.plain,
+            AccessRules::new(&settings.access_rules_at(self.feature_level()), &self.config.schema).plain,
+        ) else {
             return false;
         };
         now.anonymous.shows_all_of(&next.anonymous)

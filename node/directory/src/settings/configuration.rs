@@ -4,7 +4,7 @@ use super::known::{ID_RANGES, LIMIT_RULES, MEMBER_OF, OFF, REFERENCES, WORDS_MAX
 use super::relations::{IdRange, Reference};
 use super::replicated::Settings;
 use super::unique::Unique;
-use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, PASSWORD_ATTRIBUTES};
+use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, PASSWORD_ATTRIBUTES, Rule};
 use crate::groups::{GroupRules, GroupSource, Link, Repair};
 use crate::index::Indexes;
 use crate::tree::records::Records;
@@ -38,6 +38,16 @@ pub(crate) struct Configuration {
     pub(crate) secrets: Arc<[AttrId]>,
 }
 
+impl Settings {
+    /// Returns the access rules as they apply at `feature_level`.
+    pub fn access_rules_at(&self, feature_level: u32) -> Vec<Rule> {
+        match self.custom_access_rules() {
+            None if feature_level < CONFORMANCE_LEVEL => self.in_force().access.first_rules(),
+            _ => self.access_rules(),
+        }
+    }
+}
+
 impl Configuration {
     /// Compiles the rules in `settings` against `schema`, as they apply at `feature_level`.
     pub(crate) fn new(
@@ -64,8 +74,8 @@ impl Configuration {
             references.dedup_by_key(|own| own.attribute);
         }
         let access = match has_relations {
-            true => AccessRules::new(&settings.access_rules(), &schema),
-            false => AccessRules::as_first_release(settings.access_rules(), &schema),
+            true => AccessRules::new(&settings.access_rules_at(feature_level), &schema),
+            false => AccessRules::as_first_release(settings.access_rules_at(feature_level), &schema),
         };
         let passwords = PASSWORD_ATTRIBUTES.iter().chain(&KEY_ATTRIBUTES).filter_map(|name| schema.attribute(name));
         Configuration {

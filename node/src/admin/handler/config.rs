@@ -31,7 +31,7 @@ pub fn get(view: &ReadView) -> GetConfigReply {
         suffixes: settings.naming_contexts().iter().map(|context| context.dn.to_string()).collect(),
         admin_dn: settings.admin_dn().map(ToString::to_string).unwrap_or_default(),
         settings: KNOWN_SETTINGS.iter().map(setting).collect(),
-        access_rules: settings.access_rules().iter().map(ToString::to_string).collect(),
+        access_rules: settings.access_rules_at(view.feature_level()).iter().map(ToString::to_string).collect(),
     }
 }
 
@@ -44,7 +44,11 @@ pub fn prepare(view: &ReadView, request: ChangeConfigRequest) -> Result<(Vec<Com
     }
     let operations = changes.into_iter().map(operation).collect::<Result<Vec<_>, Status>>()?;
     let (commands, next) = configure::prepare_all(view, &Identity::Admin, operations).map_err(convert::of_refusal)?;
-    Ok((commands, access_review::review(view, &next, guard_access)?))
+    let mut warnings = access_review::review(view, &next, guard_access)?;
+    if next.password_policy() != view.settings().password_policy() {
+        warnings.extend(view.password_policy_warnings().map_err(|error| convert::of_refusal(error.into()))?);
+    }
+    Ok((commands, warnings))
 }
 
 /// Describes a change for the audit log.
