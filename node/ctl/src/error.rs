@@ -47,7 +47,10 @@ impl CtlError {
 
     /// Wraps an I/O error on the file at `path`.
     pub fn file(path: &std::path::Path, error: &std::io::Error) -> CtlError {
-        CtlError::Local(format!("{}: {error}", path.display()))
+        let name = path.display().to_string();
+        // An empty name, or a space at its end, shows only in quotes.
+        let quote = if name.is_empty() || name.trim() != name { "\"" } else { "" };
+        CtlError::Local(format!("{quote}{name}{quote}: {error}"))
     }
 
     /// Wraps an I/O error on standard output.

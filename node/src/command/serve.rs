@@ -1,17 +1,18 @@
 //! `bindery serve` loads the configuration, sets up logging and the runtimes, and runs a node.
 
-use std::io::{IsTerminal, Read};
+use std::io::Read;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use clap::Args;
 use tokio::runtime::Runtime;
-use tracing_subscriber::EnvFilter;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::support::print_error;
+use crate::config;
 use crate::config::file::{RawConfig, RawSize};
-use crate::config::{self, Log, LogFormat};
+use crate::observe::logging;
 use crate::run;
 
 /// The time allowed for a graceful shutdown after the parent process has exited.
@@ -105,20 +106,6 @@ impl ServeArgs {
 
 /// Runs a node until it is told to stop.
 pub fn main(args: ServeArgs) -> u8 {
-    let loaded = match args.load() {
-        Ok(loaded) => loaded,
-        Err(error) => {
-            print_error(&error.to_string());
-            return EXIT_REFUSED;
-        }
-    };
-    start_logging(&loaded.config.log);
-    for warning in &loaded.warnings {
-        tracing::warn!("{warning}");
-    }
-    if args.stop_with_stdin {
-        std::thread::spawn(stop_with_stdin);
-    }
     let (cluster, clients) = match (runtime("cluster", CLUSTER_THREADS), runtime("clients", client_threads())) {
         (Ok(cluster), Ok(clients)) => (cluster, clients),
         (Err(error), _) | (_, Err(error)) => {
@@ -126,6 +113,23 @@ pub fn main(args: ServeArgs) -> u8 {
             return EXIT_REFUSED;
         }
     };
+    // A certificate renewal may send SIGHUP at any time, and by default that ends a process. The
+    // handler stays installed. `tls::watch` acts on the signal later, and reports a failure.
+    let _hangup = cluster.block_on(async { signal(SignalKind::hangup()) });
+    let loaded = match args.load() {
+        Ok(loaded) => loaded,
+        Err(error) => {
+            print_error(&error.to_string());
+            return EXIT_REFUSED;
+        }
+    };
+    logging::start(&loaded.config.log);
+    for warning in &loaded.warnings {
+        tracing::warn!("{warning}");
+    }
+    if args.stop_with_stdin {
+        std::thread::spawn(stop_with_stdin);
+    }
     match cluster.block_on(run::serve(loaded.config, clients.handle())) {
         Ok(()) => EXIT_DONE,
         Err(error) => {
@@ -168,20 +172,6 @@ fn client_threads() -> usize {
 /// Returns the environment variables. Those that are not UTF-8 cannot be settings and are skipped.
 fn utf8_variables() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-}
-
-fn start_logging(log: &Log) {
-    // The audit log stays enabled regardless of the log level.
-    let filter =
-        format!("{},bindery::audit=info", log.directives).parse::<EnvFilter>().expect("validated by config::load");
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal());
-    match log.format {
-        LogFormat::Text => builder.init(),
-        LogFormat::Json => builder.json().flatten_event(true).init(),
-    }
 }
 
 /// Waits for standard input to close, then sends SIGTERM to this process.

@@ -9,7 +9,7 @@ pub enum ConfigError {
     Read {
         path: PathBuf,
         #[source]
-        source: std::io::Error,
+        source: bindery_ctl::text_file::TextError,
     },
     #[error("{path}: {message}", path = path.display())]
     Parse { path: PathBuf, message: String },
@@ -17,6 +17,8 @@ pub enum ConfigError {
     Invalid { key: &'static str, reason: String },
     #[error("{key} contradicts {other}: {reason}")]
     Contradiction { key: &'static str, other: &'static str, reason: String },
+    #[error("{error} ({path}, line {line})", path = path.display())]
+    Located { error: Box<ConfigError>, path: PathBuf, line: usize },
     #[error("{variable}: {reason}")]
     Variable { variable: String, reason: String },
 }

@@ -3,13 +3,15 @@
 
 use std::path::{Path, PathBuf};
 
+use bindery_ctl::text_file;
 use serde::Deserialize;
+use toml::de::DeTable;
 
 use super::error::ConfigError;
 
 /// A size in bytes as a number, or as text with a unit.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected a size such as \"512MiB\"")]
 pub enum RawSize {
     Bytes(u64),
     Text(String),
@@ -201,26 +203,66 @@ impl RawConfig {
     }
 }
 
+/// A parsed configuration file.
+pub struct File<'a> {
+    pub path: &'a Path,
+    pub raw: RawConfig,
+    text: String,
+}
+
+impl File<'_> {
+    /// Adds the file and line to an error about a key that this file sets.
+    pub fn locate(&self, error: ConfigError) -> ConfigError {
+        let (ConfigError::Invalid { key, .. } | ConfigError::Contradiction { key, .. }) = &error else { return error };
+        match self.line_of(key) {
+            Some(line) => ConfigError::Located { error: Box::new(error), path: self.path.to_owned(), line },
+            None => error,
+        }
+    }
+
+    fn line_of(&self, key: &str) -> Option<usize> {
+        let root = DeTable::parse(&self.text).ok()?;
+        let (mut table, mut start) = (Some(root.get_ref()), 0);
+        for part in key.split('.') {
+            let (name, value) = table?.iter().find(|(name, _)| *name.get_ref() == part)?;
+            (table, start) = (value.get_ref().as_table(), name.span().start);
+        }
+        Some(line_at(&self.text, start))
+    }
+}
+
+fn line_at(text: &str, offset: usize) -> usize {
+    text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
+}
+
 /// Reads a TOML file.
-pub fn read(path: &Path) -> Result<RawConfig, ConfigError> {
-    let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
-    toml::from_str(&text).map_err(|error| ConfigError::Parse { path: path.to_owned(), message: explain(&text, &error) })
+pub fn read(path: &Path) -> Result<File<'_>, ConfigError> {
+    let text = text_file::bytes(path).and_then(|content| text_file::decode(&content));
+    let text = text.map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+    let raw = toml::from_str(&text)
+        .map_err(|error| ConfigError::Parse { path: path.to_owned(), message: explain(&text, &error) })?;
+    Ok(File { path, raw, text })
 }
 
 /// Describes a parse error. The `toml` crate's own output quotes the line, which could leak a
 /// password into the log.
 fn explain(text: &str, error: &toml::de::Error) -> String {
-    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-    let number = before.matches('\n').count() + 1;
-    let line = text.lines().nth(number - 1).unwrap_or_default();
-    // Do not split at `=`. If it is missing, the key would include the value.
-    let is_key_char = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
-    let key = line.trim_start().split(|letter| !is_key_char(letter)).next().unwrap_or_default();
-    if key.contains("password") {
-        return format!("line {number}, {key}: the value must be a quoted string");
+    let number = line_at(text, error.span().map_or(0, |span| span.start));
+    let line = text.lines().nth(number - 1).and_then(|line| line.split('#').next()).unwrap_or_default();
+    let message = error.message();
+    // Any other message may quote the value. For an unknown key, it lists the valid ones.
+    let is_about_key = message.starts_with("unknown field") || message.starts_with("duplicate key");
+    let is_secret = line.replace("admin_password_file", "").contains("admin_password");
+    let what = if is_secret && !is_about_key {
+        format!("line {number}, admin_password: expected \"=\" and a quoted string")
+    } else {
+        format!("line {number}: {message}")
+    };
+    let backslash = line.contains('\\').then_some("put a value with backslashes in 'single quotes'");
+    match text_file::lookalike(line).or(backslash) {
+        Some(advice) if !is_about_key => format!("{what}; {advice}"),
+        _ => what,
     }
-    // For an unknown key, the message lists the valid ones.
-    format!("line {number}: {}", error.message())
 }
 
 #[cfg(test)]

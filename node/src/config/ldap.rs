@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! ldap://0.0.0.0:389?require_tls               clients must use StartTLS first
+//! ldap://127.0.0.1:389?allow_plain             TLS is optional despite `ldap.tls.client_ca`
 //! ldap://0.0.0.0:2389?proxy_from=10.0.0.0/24   behind a load balancer (PROXY protocol version 2)
 //! ldaps://0.0.0.0:636                          TLS from the first byte
 //! ldapi:///run/bindery/ldapi                   a Unix socket
@@ -12,6 +13,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use super::error::{ConfigError, contradiction, invalid};
+use super::tls::LdapTlsFiles;
 
 const KEY: &str = "ldap.listen";
 const DEFAULT: &str = "ldap://127.0.0.1:1389";
@@ -90,17 +92,19 @@ impl fmt::Display for LdapListener {
     }
 }
 
-/// Parses and validates the listener URLs. `tls` is true if a certificate is configured.
-pub fn listeners(raw: Option<&[String]>, tls: bool) -> Result<Vec<LdapListener>, ConfigError> {
+/// Parses and validates the listener URLs.
+pub fn listeners(raw: Option<&[String]>, tls: Option<&LdapTlsFiles>) -> Result<Vec<LdapListener>, ConfigError> {
     let default = [DEFAULT.to_owned()];
     let urls = raw.unwrap_or(&default);
     if urls.is_empty() {
         return Err(invalid(KEY, "the list is empty, so no client could connect"));
     }
     let mut listeners: Vec<LdapListener> = Vec::new();
+    let needs_certificate = tls.is_some_and(|tls| tls.client_ca.is_some());
     for url in urls {
-        let listener = parse(url).map_err(|reason| invalid(KEY, format!("{url:?}: {reason}")))?;
-        if !tls && (listener.require_tls || matches!(listener.endpoint, Endpoint::Ldaps(_))) {
+        let listener =
+            parse(url.trim(), needs_certificate).map_err(|reason| invalid(KEY, format!("{url:?}: {reason}")))?;
+        if tls.is_none() && (listener.require_tls || matches!(listener.endpoint, Endpoint::Ldaps(_))) {
             return Err(contradiction(
                 KEY,
                 "ldap.tls",
@@ -115,7 +119,7 @@ pub fn listeners(raw: Option<&[String]>, tls: bool) -> Result<Vec<LdapListener>,
     Ok(listeners)
 }
 
-fn parse(url: &str) -> Result<LdapListener, String> {
+fn parse(url: &str, needs_certificate: bool) -> Result<LdapListener, String> {
     let (scheme, rest) = url.split_once("://").ok_or("a URL is expected, as in ldap://127.0.0.1:1389")?;
     let (rest, options) = rest.split_once('?').unwrap_or((rest, ""));
     let endpoint = match scheme.to_ascii_lowercase().as_str() {
@@ -124,12 +128,15 @@ fn parse(url: &str) -> Result<LdapListener, String> {
         "ldapi" => Endpoint::Ldapi(socket(rest)?),
         _ => return Err("the scheme must be ldap, ldaps or ldapi".to_owned()),
     };
-    let mut listener = LdapListener { endpoint, require_tls: false, proxies: Vec::new() };
+    // Otherwise a client without a certificate could simply omit StartTLS.
+    let require_tls = needs_certificate && matches!(endpoint, Endpoint::Ldap(_));
+    let mut listener = LdapListener { endpoint, require_tls, proxies: Vec::new() };
     for option in options.split('&').filter(|option| !option.is_empty()) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         match (name, value) {
             ("require_tls", "") if matches!(listener.endpoint, Endpoint::Ldap(_)) => listener.require_tls = true,
-            ("require_tls", "") => return Err("require_tls is for ldap:// only".to_owned()),
+            ("allow_plain", "") if matches!(listener.endpoint, Endpoint::Ldap(_)) => listener.require_tls = false,
+            ("require_tls" | "allow_plain", "") => return Err(format!("{name} is for ldap:// only")),
             ("proxy_from", _) if matches!(listener.endpoint, Endpoint::Ldapi(_)) => {
                 return Err("proxy_from cannot be used with ldapi://".to_owned());
             }
@@ -137,7 +144,7 @@ fn parse(url: &str) -> Result<LdapListener, String> {
                 let subnet = Subnet::parse(subnet).ok_or("proxy_from needs an address or a subnet like 10.0.0.0/24")?;
                 listener.proxies.push(subnet);
             }
-            _ => return Err(format!("unknown option {option:?}; use require_tls or proxy_from")),
+            _ => return Err(format!("unknown option {option:?}; use require_tls, allow_plain or proxy_from")),
         }
     }
     Ok(listener)
@@ -178,6 +185,7 @@ mod tests {
 
     #[test]
     fn urls() {
+        let parse = |url: &str| parse(url, false);
         let table = [
             ("ldap://127.0.0.1:1389", "ldap://127.0.0.1:1389"),
             ("LDAP://127.0.0.1:1389/", "ldap://127.0.0.1:1389"),

@@ -7,13 +7,12 @@ use std::path::{Path, PathBuf};
 use bindery_ctl::tls::NAME_MAX_BYTES;
 use bindery_raft::{DiskHistory, LogKind, Peer};
 use bindery_store::{AllocatorKind, Trickle};
-use tracing_subscriber::filter::LevelFilter;
 
 use super::error::{ConfigError, contradiction, invalid};
 use super::file::{RawBootstrap, RawCluster, RawConfig, RawGrpc, RawLog, RawRaft, RawSize};
 use super::ldap::{self, LdapListener};
-use super::tls;
 use super::types::{Bootstrap, Config, Grpc, Log, LogFormat, PasswordSource, Raft};
+use super::{log_level, tls};
 use crate::host::memory::{Budget, MEMORY_MIN_BYTES};
 use crate::host::memory_limit::MachineMemory;
 use crate::host::units::{MIB, format_bytes, parse_bytes};
@@ -30,7 +29,6 @@ const DEFAULT_RETAIN_LOG_BYTES: u64 = RETAIN_LOG_MAX_BYTES;
 const DEFAULT_CHECKPOINT_S: u64 = 60;
 /// Bounds log replay after a crash, which takes a fraction of the checkpoint interval.
 const CHECKPOINT_MAX_S: u64 = 3600;
-const DEFAULT_LEVEL: &str = "info";
 
 /// More voters would only slow down writes.
 const PEERS_MAX: usize = 64;
@@ -52,7 +50,7 @@ pub fn resolve(raw: RawConfig, machine: &MachineMemory, warnings: &mut Vec<Strin
     let memory_bytes = memory(raw.memory.as_ref(), machine)?;
     let ldap_tls = tls::ldap(&raw.ldap.tls)?;
     let cluster_tls = tls::cluster(&raw.cluster.tls)?;
-    let ldap_listen = ldap::listeners(raw.ldap.listen.as_deref(), ldap_tls.is_some())?;
+    let ldap_listen = ldap::listeners(raw.ldap.listen.as_deref(), ldap_tls.as_ref())?;
     let (peers, expect) = cluster(&raw.cluster, warnings)?;
     if raw.id.is_none() && !peers.is_empty() {
         return Err(contradiction("cluster.peers", "id", "a node of a cluster needs its own name; set id"));
@@ -86,7 +84,7 @@ pub fn resolve(raw: RawConfig, machine: &MachineMemory, warnings: &mut Vec<Strin
             Some(other) => return Err(one_of("store.trickle", other, "auto, off, always")),
         },
         bootstrap: bootstrap(raw.bootstrap)?,
-        log: log(&raw.log)?,
+        log: log(&raw.log, warnings)?,
     })
 }
 
@@ -403,17 +401,20 @@ fn dn(key: &'static str, text: &str) -> Result<(), ConfigError> {
 
 /// Checks that a directory exists, so that the cluster does not form without its contents.
 fn directory(key: &'static str, path: &Path) -> Result<(), ConfigError> {
+    if path.as_os_str().is_empty() {
+        return Err(invalid(key, "the path is empty"));
+    }
     if path.is_dir() { Ok(()) } else { Err(invalid(key, format!("{} is not a directory", path.display()))) }
 }
 
-fn log(raw: &RawLog) -> Result<Log, ConfigError> {
+fn log(raw: &RawLog, warnings: &mut Vec<String>) -> Result<Log, ConfigError> {
     let format = match raw.format.as_deref() {
         None | Some("text") => LogFormat::Text,
         Some("json") => LogFormat::Json,
         Some(other) => return Err(one_of("log.format", other, "text, json")),
     };
-    let level = raw.level.as_deref().unwrap_or(DEFAULT_LEVEL);
-    let directives = directives(level);
+    let level = raw.level.as_deref().unwrap_or_default();
+    let directives = log_level::directives(level, warnings);
     if let Err(error) = directives.parse::<tracing_subscriber::EnvFilter>() {
         return Err(invalid(
             "log.level",
@@ -421,18 +422,6 @@ fn log(raw: &RawLog) -> Result<Log, ConfigError> {
         ));
     }
     Ok(Log { format, directives })
-}
-
-/// Expands a bare log level into filter directives.
-///
-/// Libraries are capped at `info`, because their debug output of thousands of lines per second can
-/// disrupt elections. openraft is silenced because it logs every unanswered message, whereas
-/// `bindery_raft` reports an unreachable peer once.
-fn directives(level: &str) -> String {
-    match level.parse::<LevelFilter>() {
-        Ok(own) => format!("{},openraft=off,bindery={own}", own.min(LevelFilter::INFO)),
-        Err(_) => level.to_owned(),
-    }
 }
 
 #[cfg(test)]

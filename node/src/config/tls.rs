@@ -23,7 +23,13 @@ pub struct LdapTlsFiles {
     pub client_ca: Option<PathBuf>,
 }
 
+fn refuse_empty(paths: [(&'static str, &Option<PathBuf>); 3]) -> Result<(), ConfigError> {
+    let empty = paths.into_iter().find(|(_, path)| path.as_ref().is_some_and(|path| path.as_os_str().is_empty()));
+    empty.map_or(Ok(()), |(key, _)| Err(invalid(key, "the path is empty")))
+}
+
 pub fn cluster(raw: &RawClusterTls) -> Result<Option<ClusterTlsFiles>, ConfigError> {
+    refuse_empty([("cluster.tls.ca", &raw.ca), ("cluster.tls.cert", &raw.cert), ("cluster.tls.key", &raw.key)])?;
     match (&raw.ca, &raw.cert, &raw.key) {
         (None, None, None) => Ok(None),
         (Some(ca), Some(cert), Some(key)) => {
@@ -34,6 +40,7 @@ pub fn cluster(raw: &RawClusterTls) -> Result<Option<ClusterTlsFiles>, ConfigErr
 }
 
 pub fn ldap(raw: &RawLdapTls) -> Result<Option<LdapTlsFiles>, ConfigError> {
+    refuse_empty([("ldap.tls.cert", &raw.cert), ("ldap.tls.key", &raw.key), ("ldap.tls.client_ca", &raw.client_ca)])?;
     match (&raw.cert, &raw.key) {
         (None, None) if raw.client_ca.is_some() => Err(contradiction(
             "ldap.tls.client_ca",

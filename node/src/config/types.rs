@@ -12,9 +12,6 @@ use super::ldap::LdapListener;
 use super::tls::{ClusterTlsFiles, LdapTlsFiles};
 use crate::host::memory::Budget;
 
-/// The maximum size of the administrator's password file.
-const PASSWORD_MAX_BYTES: u64 = 4096;
-
 /// The validated configuration of one node.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -127,21 +124,21 @@ impl PasswordSource {
     /// Returns the password. A file's trailing newline is removed.
     pub fn read(&self) -> Result<Vec<u8>, ConfigError> {
         const KEY: &str = "bootstrap.admin_password_file";
-        let path = match self {
-            PasswordSource::Value(value) => return Ok(value.clone().into_bytes()),
-            PasswordSource::File(path) => path,
-        };
-        let failed = |source| ConfigError::Read { path: path.clone(), source };
-        let length = std::fs::metadata(path).map_err(failed)?.len();
-        if length > PASSWORD_MAX_BYTES {
-            return Err(invalid(KEY, format!("{} is too large to hold a password", path.display())));
+        match self {
+            PasswordSource::Value(value) => Ok(value.clone().into_bytes()),
+            PasswordSource::File(path) if path.as_os_str().is_empty() => Err(invalid(KEY, "the path is empty")),
+            PasswordSource::File(path) => {
+                bindery_ctl::password::from_file(path).map_err(|error| invalid(KEY, error.to_string()))
+            }
         }
-        let content = std::fs::read(path).map_err(failed)?;
-        let password = bindery_ctl::password::decode(&content);
-        if password.is_empty() {
-            return Err(invalid(KEY, format!("{} is empty", path.display())));
+    }
+
+    /// Returns the password if it is still available. A pipe cannot be read twice.
+    pub fn read_again(&self) -> Option<Vec<u8>> {
+        match self {
+            PasswordSource::File(path) if !path.is_file() => None,
+            _ => self.read().ok(),
         }
-        Ok(password)
     }
 }
 

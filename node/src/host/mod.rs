@@ -3,7 +3,7 @@
 //! * Memory: `memory_limit` detects how much there is, and `memory` divides the node's share.
 //!   `units` parses and formats sizes.
 //! * Files: `disk` measures space, `lock` locks the data directory, `work_folder` holds temporary
-//!   files, and `descriptors` raises the limit on open files.
+//!   files, `descriptors` raises the limit on open files, and `secrets` checks who can read keys.
 //! * Processor: `background` runs low-priority threads, and `process` reports resource usage.
 //! * The log: `repeats` limits the rate of a line.
 
@@ -15,5 +15,6 @@ pub mod memory;
 pub mod memory_limit;
 pub mod process;
 pub mod repeats;
+pub mod secrets;
 pub mod units;
 pub mod work_folder;

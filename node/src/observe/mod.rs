@@ -6,5 +6,6 @@
 
 pub mod activity;
 pub mod http;
+pub mod logging;
 pub mod metrics;
 pub mod readiness;

@@ -14,6 +14,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::reload::Reloading;
 use crate::config::tls::ClusterTlsFiles;
+use crate::host::secrets;
 
 /// The ALPN identifier of HTTP/2, which gRPC uses (RFC 9113 3.2).
 const HTTP_2: &[u8] = b"h2";
@@ -93,6 +94,9 @@ fn check_cluster(found: &Identity, own: &Identity) -> Result<(), String> {
 fn make(files: &ClusterTlsFiles, name: &str) -> Result<State, TlsError> {
     let authorities = Authorities::read(&files.ca)?;
     let pair = KeyPair::read(&files.cert, &files.key)?;
+    if let Some(warning) = secrets::exposure(&files.key, "the private key") {
+        tracing::warn!("cluster.tls.key: {warning}");
+    }
     let of_certificate = |why: String| TlsError::new(&files.cert, why);
     let own = Identity::of(&pair.chain[0]).map_err(of_certificate)?;
     if own.role != Role::Node || own.name != name {

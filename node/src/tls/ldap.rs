@@ -14,6 +14,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::reload::Reloading;
 use crate::config::tls::LdapTlsFiles;
+use crate::host::secrets;
 use crate::limits;
 
 struct State {
@@ -48,6 +49,9 @@ impl LdapTls {
 
 fn make(files: &LdapTlsFiles) -> Result<State, TlsError> {
     let pair = KeyPair::read(&files.cert, &files.key)?;
+    if let Some(warning) = secrets::exposure(&files.key, "the private key") {
+        tracing::warn!("ldap.tls.key: {warning}");
+    }
     let expires_unix_s = expiry_unix_s(&pair.chain[0]).map_err(|why| TlsError::new(&files.cert, why))?;
     let unusable = |error: &dyn std::fmt::Display| {
         TlsError::new(&files.cert, format!("{error} (with the key {})", files.key.display()))
