@@ -103,7 +103,7 @@ impl LogFile for OsFile {
         // Fall back to a sparse file if the file system cannot preallocate.
         match rustix::fs::fallocate(&self.0, rustix::fs::FallocateFlags::empty(), 0, length) {
             Ok(()) => Ok(()),
-            Err(rustix::io::Errno::NOSPC) => Err(rustix::io::Errno::NOSPC.into()),
+            Err(full @ (rustix::io::Errno::NOSPC | rustix::io::Errno::DQUOT)) => Err(full.into()),
             Err(_) => self.0.set_len(length),
         }
     }

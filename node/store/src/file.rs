@@ -52,10 +52,15 @@ pub trait File: Send + Sync {
     /// Returns the length in bytes.
     fn len(&self) -> io::Result<u64>;
     /// Sets the length. New bytes read as zeros. On a full disk it fails with
-    /// `ErrorKind::StorageFull` and changes nothing.
+    /// `StorageFull` or `QuotaExceeded` and changes nothing.
     fn set_len(&self, bytes: u64) -> io::Result<()>;
     /// Returns the I/O mode.
     fn access(&self) -> Access {
         Access::Buffered
     }
+}
+
+/// Returns whether `error` means that there is no space, on the disk or in the user's quota.
+pub(crate) fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crate::error::{Damage, StoreError};
-use crate::file::{Access, File};
+use crate::file::{Access, File, is_disk_full};
 use crate::layout::PagePtr;
 
 /// Wraps the open file with the poison flag, the damage record and I/O counters.
@@ -118,7 +118,7 @@ impl StoreFile {
     pub fn set_len(&self, bytes: u64) -> Result<(), StoreError> {
         let mut full = false;
         let result = self.run("set length", |file| match file.set_len(bytes) {
-            Err(error) if error.kind() == std::io::ErrorKind::StorageFull => {
+            Err(error) if is_disk_full(&error) => {
                 full = true;
                 Ok(())
             }

@@ -237,6 +237,7 @@ impl Cluster {
     pub async fn hand_over(&self) {
         if let Some(running) = self.inner.running()
             && running.leader() == Leader::Me
+            && self.status().members.iter().filter(|member| member.voter).count() > 1
         {
             let deadline = Instant::now() + HANDOVER_TIMEOUT;
             if let Err(error) = self.inner.transfer_leader("", deadline).await {

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::record::{RECORD_HEADER_BYTES, Record, append_record, record_at};
 use crate::aligned::{ALIGNMENT, aligned_vec};
 use crate::error::StoreError;
-use crate::file::{File, FileSystem};
+use crate::file::{File, FileSystem, is_disk_full};
 use crate::layout::{MAX_VALUE_BYTES, get_u32, get_u64};
 use crate::write_behind::WriteBehind;
 
@@ -25,7 +25,7 @@ const MAX_BLOCK_BYTES: usize = RECORD_HEADER_BYTES + u16::MAX as usize + MAX_VAL
 
 fn io_error(what: &'static str) -> impl FnOnce(std::io::Error) -> StoreError {
     move |source| {
-        if source.kind() == std::io::ErrorKind::StorageFull {
+        if is_disk_full(&source) {
             return StoreError::Full;
         }
         StoreError::Io { what, source }

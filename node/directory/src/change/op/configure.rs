@@ -7,8 +7,8 @@ use crate::change::context::Context;
 use crate::command::{Command, Done, FEATURE_LEVEL, FeatureRaise, Operation, SetAdmin, SetSetting, Suffix};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::history::{ChangeRecord, Difference, History, RecordKind};
-use crate::settings::Configuration;
 use crate::settings::{CONFORMANCE_LEVEL, ID_RANGES, RELATIONS_LEVEL};
+use crate::settings::{Configuration, NAMING_CONTEXTS_MAX};
 use crate::settings::{KnownSetting, SettingValue, Settings, SettingsRecord, UNIQUE, Unique};
 use crate::state::view::ReadView;
 use crate::tree::dit;
@@ -80,6 +80,13 @@ pub fn prepare_all(
                 let name = Name::parse(&suffix.dn, schema)?;
                 if settings.naming_contexts().iter().any(|context| context.norm == name.norm) {
                     continue;
+                }
+                if record.naming_contexts.len() >= NAMING_CONTEXTS_MAX {
+                    let why = format!(
+                        "more than {NAMING_CONTEXTS_MAX} naming contexts: put the trees below a common suffix, such as \
+                         dc=com, or remove an empty one with \"bindery suffix drop\""
+                    );
+                    return Err(OpError::new(OpErrorKind::ConstraintViolation, why));
                 }
                 record.naming_contexts.push(suffix.dn.clone());
             }
