@@ -9,6 +9,8 @@ mod damage;
 mod environment;
 mod first_start;
 mod logins;
+mod migration_page;
+mod schema_files;
 mod stale;
 
 use bindery_tests::support;

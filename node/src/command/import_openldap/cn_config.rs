@@ -105,11 +105,15 @@ fn read_with_includes(
     let open = [open, &[path.to_owned()]].concat();
     let mut start = Location { file: path.display().to_string().into(), line: 1 };
     let mut part = Vec::new();
-    for (number, line) in (1..).zip(content.split_inclusive(|byte| *byte == b'\n')) {
+    let mut lines = (1..).zip(content.split_inclusive(|byte| *byte == b'\n')).peekable();
+    while let Some((number, line)) = lines.next() {
         let Some((_, url)) =
             line.split_at_checked(INCLUDE.len()).filter(|(name, _)| name.eq_ignore_ascii_case(INCLUDE))
         else {
-            part.extend_from_slice(line);
+            // Between two records, a line of spaces is meant as an empty one.
+            let ends_record =
+                line.trim_ascii().is_empty() && lines.peek().is_none_or(|(_, next)| next.starts_with(b"dn:"));
+            part.extend_from_slice(if ends_record { b"\n" } else { line });
             continue;
         };
         read_entries(&start, &std::mem::take(&mut part), "", entries)?;
@@ -199,7 +203,7 @@ fn read_entries(
             }
             // Values written by a program may contain line breaks.
             let value = String::from_utf8_lossy(&line.value).replace(['\n', '\r'], " ");
-            let text = numbered(&value).1.trim().to_owned();
+            let text = numbered(value.trim()).1.trim().to_owned();
             let name = line.description.to_owned();
             directives.push(Directive { place: place(line.line), name, words: words(&text), text, origin });
         }
