@@ -17,8 +17,10 @@ use bindery_directory::password_policy::{Account, AccountState};
 use bindery_directory::{OpError, OpErrorKind};
 use bindery_raft::Clock;
 use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Duration, Instant};
 
+use crate::password::LogLimit;
 use crate::replica::read::Reads;
 use crate::replica::write::{WriteError, Writes};
 
@@ -27,6 +29,10 @@ const LOCAL_STATE_TTL: Duration = Duration::from_secs(30);
 /// The maximum number of accounts with local state. At a few hundred bytes each, they take a few
 /// MiB at most. At the limit, all local state is discarded.
 const LOCAL_STATES_MAX: usize = 10_000;
+/// The number of hashes that are being replaced at once. More would queue ahead of logins.
+const REHASHES_MAX: usize = 2;
+/// A write that takes longer than this has met an outage, and is not typical.
+const FAILURE_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// Judges login attempts, and holds the account state that is not in the log.
 pub struct Accounts {
@@ -37,6 +43,9 @@ pub struct Accounts {
     in_flight: Mutex<HashMap<u64, u32>>,
     /// State that could not be replicated, by entry id.
     local: Mutex<HashMap<u64, LocalState>>,
+    /// How long it took to replicate the last failure.
+    failure_time: Mutex<Duration>,
+    rehashes: Arc<Semaphore>,
 }
 
 /// Account state that only this node knows.
@@ -81,7 +90,28 @@ impl From<BindVerdict> for Judged {
 
 impl Accounts {
     pub fn new(reads: Reads, writes: Writes, clock: Arc<dyn Clock>) -> Accounts {
-        Accounts { reads, writes, clock, in_flight: Mutex::default(), local: Mutex::default() }
+        Accounts {
+            reads,
+            writes,
+            clock,
+            in_flight: Mutex::default(),
+            local: Mutex::default(),
+            failure_time: Mutex::default(),
+            rehashes: Arc::new(Semaphore::new(REHASHES_MAX)),
+        }
+    }
+
+    /// Takes about as long as recording a failure, which unknown and locked accounts skip.
+    pub async fn imitate_failure(&self) {
+        let time = *self.failure_time.lock();
+        if !time.is_zero() {
+            tokio::time::sleep(time).await;
+        }
+    }
+
+    /// Returns the permit to replace an outdated hash, unless enough are being replaced.
+    pub fn rehash_place(&self) -> Option<OwnedSemaphorePermit> {
+        self.rehashes.clone().try_acquire_owned().ok()
     }
 
     /// Returns the time for lockouts and password expiry. This is the local time, corrected if it
@@ -106,7 +136,13 @@ impl Accounts {
     ///
     /// # Errors
     /// Fails if the directory cannot be read.
-    pub async fn judge(&self, id: u64, event: PasswordEvent, client: String) -> Result<Judged, OpError> {
+    pub async fn judge(
+        &self,
+        id: u64,
+        event: PasswordEvent,
+        client: String,
+        log: &LogLimit,
+    ) -> Result<Judged, OpError> {
         let _in_flight = (event == PasswordEvent::Wrong).then(|| {
             *self.in_flight.lock().entry(id).or_default() += 1;
             InFlight { accounts: self, id }
@@ -125,16 +161,21 @@ impl Accounts {
         if state == before && !contended {
             return Ok(verdict.into());
         }
+        let began = Instant::now();
         if self.reads.reach_quorum().await.is_ok() {
             match self.writes.write(Command { client, ..account::prepare_tried(id, event) }).await {
                 Ok(written) => {
                     self.local.lock().remove(&id);
+                    if event == PasswordEvent::Wrong {
+                        *self.failure_time.lock() = began.elapsed().min(FAILURE_TIME_MAX);
+                    }
                     let verdict = written.done.bind.unwrap_or_default();
                     return Ok(Judged { verdict, written: Some(written.index) });
                 }
                 Err(WriteError::Refused(error)) if error.kind == OpErrorKind::NoSuchObject => {
                     return Ok(BindVerdict::default().into());
                 }
+                Err(_) if !log.allows() => {}
                 Err(error) => {
                     tracing::warn!(%error, "a login attempt could not be replicated and counts on this node only")
                 }

@@ -16,7 +16,7 @@ use crate::host::repeats::Repeats;
 use crate::limits;
 use crate::observe::activity::operations::Operation;
 use crate::observe::activity::{self, OpenConnection, SearchCost};
-use crate::password::Passwords;
+use crate::password::{LastLogin, Passwords};
 use crate::replica::read::Read;
 use crate::replica::write::WriteError;
 
@@ -29,6 +29,9 @@ pub struct Connection {
     pub(super) identity: Identity,
     /// The client must change its password before it may do anything else.
     pub(super) must_change: bool,
+    pub(super) last_login: LastLogin,
+    /// The account and the log index at which its access was last found to have no end.
+    unrestricted: Option<(u64, u64)>,
     /// The current write has passed this node's own checks and was handed to the log.
     pub(super) has_proposed: bool,
     /// Encoded responses that have not been sent yet.
@@ -52,6 +55,8 @@ impl Connection {
         Connection {
             identity: Identity::Anonymous,
             must_change: false,
+            last_login: LastLogin::Never,
+            unrestricted: None,
             has_proposed: false,
             output: Vec::new(),
             paged_memo: None,
@@ -191,9 +196,34 @@ impl Connection {
             ));
         }
         let view = read.view.clone();
-        view.require_bound(&self.identity)?;
+        self.require_active(&view)?;
         self.read = Some((level, read));
         Ok(view)
+    }
+
+    /// Fails if the client's account has been deleted or deliberately locked since the bind. It
+    /// normally reads the account only once per version.
+    pub(super) fn require_active(&mut self, view: &ReadView) -> Result<(), Answer> {
+        let Identity::User { id, .. } = self.identity else { return Ok(()) };
+        let version = Some((id, view.applied_index()));
+        if self.unrestricted == version {
+            return Ok(());
+        }
+        match view.access_ends_us(id)? {
+            None => self.unrestricted = version,
+            Some(end_us) if self.server.accounts.now_us() < end_us => {}
+            Some(_) => {
+                view.require_bound(&self.identity)?;
+                return Err(Answer::insufficient_access("the account that you are bound as is locked"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Works like [`Self::require_active`] on the latest version of this node.
+    pub(super) fn require_active_now(&mut self) -> Result<(), Answer> {
+        let Identity::User { .. } = self.identity else { return Ok(()) };
+        self.require_active(&self.server.reads.latest())
     }
 
     /// Records an acknowledged write, so that later requests on this connection see it.

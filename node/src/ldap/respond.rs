@@ -2,7 +2,7 @@
 //! [`Answer`] here, and no other module chooses a code.
 
 use bindery_directory::command::BindVerdict;
-use bindery_directory::password_policy::PasswordRefusal;
+use bindery_directory::password_policy::{BrokenRule, PasswordRefusal};
 use bindery_directory::{DirectoryError, OpError, OpErrorKind};
 use bindery_raft::{BarrierError, ProposeError};
 use bindery_wire::Control;
@@ -16,8 +16,8 @@ use bindery_wire::result_code::ResultCode;
 use bindery_wire::tag::ResponseTag;
 
 use crate::limits;
-use crate::password::PasswordsStopped;
 use crate::password::throttle::Throttled;
+use crate::password::{LoginError, PasswordsStopped};
 use crate::replica::write::WriteError;
 
 /// An LDAPResult: the result code, matched DN and diagnostic message (RFC 4511 4.1.9).
@@ -62,6 +62,10 @@ impl Answer {
 
     pub fn success() -> Answer {
         Answer::new(ResultCode::SUCCESS, "")
+    }
+
+    pub fn success_with_warning(warning: String) -> Answer {
+        Answer::new(ResultCode::SUCCESS, warning)
     }
 
     /// Reports the outcome of a compare (RFC 4511 4.10).
@@ -347,6 +351,22 @@ impl From<WriteError> for Answer {
 impl From<BarrierError> for Answer {
     fn from(error: BarrierError) -> Answer {
         Answer::new(ResultCode::UNAVAILABLE, format!("not readable at this moment: {error}"))
+    }
+}
+
+impl From<BrokenRule> for Answer {
+    fn from(rule: BrokenRule) -> Answer {
+        Answer::new(ResultCode::CONSTRAINT_VIOLATION, rule.to_string())
+            .with_password_error(PasswordPolicyError::InsufficientPasswordQuality)
+    }
+}
+
+impl From<LoginError> for Answer {
+    fn from(error: LoginError) -> Answer {
+        match error {
+            LoginError::Stopped(error) => error.into(),
+            LoginError::Throttled(error) => error.into(),
+        }
     }
 }
 

@@ -1,8 +1,13 @@
 //! Password work for both front ends.
 //!
-//! `pool` hashes and verifies passwords with bounded concurrency. `throttle` slows down guessing.
+//! `pool` hashes and verifies passwords with bounded concurrency. `throttle` slows down guessing
+//! at one account. `flood` and `log_limit` bound what all wrong passwords together cost the node.
 
+mod flood;
+mod log_limit;
 mod pool;
 pub mod throttle;
 
-pub use pool::{Passwords, PasswordsStopped, generate};
+pub use flood::{Attempt, LastLogin};
+pub use log_limit::LogLimit;
+pub use pool::{LoginError, Passwords, PasswordsStopped, generate};

@@ -4,46 +4,68 @@
 //! limited number of slots, so that a burst of logins can neither exhaust memory nor block the
 //! threads that serve connections.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bindery_model::password::{self, Scheme, Verdict};
 use bindery_raft::Randomness;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::throttle::{Throttle, source_of};
+use super::flood::{Attempt, Flood};
+use super::log_limit::LogLimit;
+use super::throttle::{Throttle, Throttled, source_of};
 
 /// Bounded password hashing and verification. Cheap to clone.
 #[derive(Clone)]
 pub struct Passwords {
+    pool: Arc<Pool>,
+    /// The client on whose behalf this handle queues.
+    source: Option<u64>,
+}
+
+struct Pool {
     slots: Arc<Semaphore>,
+    slots_max: u32,
     /// Limits how many requests from one address may queue for slots. A host that guesses
     /// passwords thus delays other hosts by only one round of hashes.
-    buckets: Arc<[Semaphore; BUCKETS]>,
-    bucket: Option<usize>,
-    slots_max: u32,
+    buckets: Vec<Arc<Semaphore>>,
     randomness: Arc<dyn Randomness>,
-    /// One stored password for each scheme seen so far, for [`Passwords::verify_none`].
-    samples: Arc<Mutex<Vec<Vec<u8>>>>,
-    /// Seeds the mapping of names to samples and of addresses to buckets. It must stay secret, or
-    /// a client could predict the timing for a name that does not exist.
-    seed: u64,
-    throttle: Arc<Throttle>,
+    throttle: Throttle,
+    flood: Flood,
+    log_limit: LogLimit,
+    /// When a correct password last needed a slot, outside the slow lane.
+    needed: Mutex<Option<Instant>>,
+    /// When the use of the slow lane was last logged.
+    reported: Mutex<Option<Instant>>,
 }
+
+/// The permits that a hash holds.
+type Permits = (Option<OwnedSemaphorePermit>, OwnedSemaphorePermit);
 
 /// The password was not hashed or verified because the node is stopping.
 #[derive(Debug, thiserror::Error)]
 #[error("password work was cut off: the node is stopping")]
 pub struct PasswordsStopped;
 
-/// The maximum number of samples. No real directory uses this many schemes.
-const SCHEMES_MAX: usize = 16;
+/// The reason why the password of a login was not verified.
+#[derive(Debug, thiserror::Error)]
+pub enum LoginError {
+    #[error(transparent)]
+    Stopped(#[from] PasswordsStopped),
+    #[error(transparent)]
+    Throttled(#[from] Throttled),
+}
+
 /// The number of buckets that client addresses are hashed into.
 const BUCKETS: usize = 256;
 /// The longest salt that any scheme needs.
 const SALT_BYTES: usize = 16;
+/// For this long after an honest login, the pool expects more of them.
+const NEEDED_FOR: Duration = Duration::from_secs(10);
+/// One line a minute is enough to name a guesser.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Passwords {
     /// Creates a pool that runs at most `slots` slow hashes concurrently. Each argon2id hash takes
@@ -52,93 +74,172 @@ impl Passwords {
         let slots = slots.clamp(1, 1 << 16);
         let mut seed = [0; 8];
         randomness.fill(&mut seed);
-        Passwords {
+        let pool = Pool {
             slots: Arc::new(Semaphore::new(slots)),
-            buckets: Arc::new(std::array::from_fn(|_| Semaphore::new(slots))),
-            bucket: None,
             slots_max: u32::try_from(slots).expect("at most 2^16"),
+            buckets: (0..BUCKETS).map(|_| Arc::new(Semaphore::new(slots))).collect(),
             randomness,
-            samples: Arc::default(),
-            throttle: Arc::default(),
-            seed: u64::from_ne_bytes(seed),
-        }
+            throttle: Throttle::default(),
+            flood: Flood::new(u64::from_ne_bytes(seed)),
+            log_limit: LogLimit::default(),
+            needed: Mutex::default(),
+            reported: Mutex::default(),
+        };
+        Passwords { pool: Arc::new(pool), source: None }
     }
 
     /// Returns a handle to the same pool that queues on behalf of the client at `address`.
     pub fn of(&self, address: Option<IpAddr>) -> Passwords {
-        let bucket =
-            |address| (xxh3_64_with_seed(&source_of(address).to_be_bytes(), self.seed) % BUCKETS as u64) as usize;
-        Passwords { bucket: address.map(bucket), ..self.clone() }
+        Passwords { pool: self.pool.clone(), source: address.map(source_of) }
     }
 
-    /// Returns whether `clear` matches any of the stored values. It returns immediately if there
-    /// are none, so use [`Passwords::verify_none`] where timing matters.
+    /// Returns whether `clear` matches any of the stored values.
     pub async fn verify(&self, stored: &[Vec<u8>], clear: &[u8]) -> Result<bool, PasswordsStopped> {
-        if let Some(first) = stored.first() {
-            let mut samples = self.samples.lock();
-            let scheme = password::scheme_of(first);
-            if samples.len() < SCHEMES_MAX && samples.iter().all(|known| password::scheme_of(known) != scheme) {
-                samples.push(first.clone());
-            }
-        }
-        if !stored.iter().any(|value| password::is_slow(value)) {
+        if !is_slow(stored) {
             return Ok(any_matches(stored, clear));
         }
-        // The values are verified in turn, so the most expensive one determines the memory needed.
-        let cost_kib = stored.iter().map(|value| password::cost_kib(value)).max().unwrap_or(0);
-        let slots = cost_kib.div_ceil(Scheme::Argon2id.cost_kib());
+        let permits = self.pool.reserve(self.source, slots_for(stored).max(1)).await?;
         let (stored, clear) = (stored.to_vec(), clear.to_vec());
-        self.run(slots, move || any_matches(&stored, &clear)).await
+        run(permits, move || any_matches(&stored, &clear)).await
     }
 
-    /// Simulates [`Passwords::verify`] for a name without a password, so that response times
-    /// reveal little about which names exist.
-    ///
-    /// `name` must be normalised. It selects one of the schemes in use, so that its timing
-    /// resembles that of a real account. Until a password has been verified, the function uses
-    /// `scheme`, the scheme for new passwords.
-    pub async fn verify_none(&self, scheme: Scheme, name: &[u8], clear: &[u8]) -> Result<(), PasswordsStopped> {
-        let sample = {
-            let samples = self.samples.lock();
-            let index = xxh3_64_with_seed(name, self.seed) % (samples.len() as u64).max(1);
-            samples.get(index as usize).cloned()
-        };
-        match sample {
-            Some(sample) => self.verify(&[sample], clear).await.map(drop),
-            None => self.hash(scheme, clear.to_vec()).await.map(drop),
+    /// Works like [`Passwords::verify`] for a client that may be guessing. Unless the account
+    /// `is_open`, every password is wrong. `throttles` tells whether the slow lane is turned on.
+    pub async fn verify_login(
+        &self,
+        attempt: Attempt,
+        stored: &[Vec<u8>],
+        clear: &[u8],
+        is_open: bool,
+        throttles: &(impl Fn() -> bool + Sync),
+    ) -> Result<bool, LoginError> {
+        let is_suspect = || self.pool.flood.suspects(&attempt) && throttles();
+        if !is_suspect() {
+            if !is_slow(stored) {
+                let is_right = any_matches(stored, clear) && is_open;
+                if !is_right {
+                    self.pool.flood.failed(&attempt, Duration::ZERO);
+                }
+                return Ok(is_right);
+            }
+            let permits = self.pool.reserve(Some(attempt.source), slots_for(stored).max(1)).await?;
+            // A flood fills the queue before its first password has failed.
+            if !is_suspect() {
+                let (pool, stored, clear) = (self.pool.clone(), stored.to_vec(), clear.to_vec());
+                let work = move || {
+                    let began = Instant::now();
+                    let is_right = any_matches(&stored, &clear) && is_open;
+                    match is_right {
+                        true => *pool.needed.lock() = Some(began),
+                        false => pool.flood.failed(&attempt, began.elapsed()),
+                    }
+                    is_right
+                };
+                return Ok(run(permits, work).await?);
+            }
         }
+        Box::pin(self.verify_in_lane(attempt, stored.to_vec(), clear.to_vec(), is_open)).await
+    }
+
+    async fn verify_in_lane(
+        &self,
+        attempt: Attempt,
+        stored: Vec<Vec<u8>>,
+        clear: Vec<u8>,
+        is_open: bool,
+    ) -> Result<bool, LoginError> {
+        let pool = self.pool.clone();
+        pool.report(attempt.source);
+        let turn = pool.flood.turn(&attempt).await?;
+        // The lane limits the processor time, so a hash needs slots only for its memory.
+        let slots = slots_for(&stored);
+        let permits = pool.reserve(None, slots).await?;
+        let work = move || {
+            let began = Instant::now();
+            let is_right = any_matches(&stored, &clear) && is_open;
+            // The pace of the lane must not reveal an outcome that the throttle holds back.
+            if is_right && !pool.throttle.delays(attempt.account, attempt.source) {
+                pool.flood.pass(turn);
+            } else {
+                let is_needed = pool.needed.lock().is_some_and(|at| at.elapsed() < NEEDED_FOR);
+                pool.flood.rest(turn, &attempt, began.elapsed(), is_needed && slots >= pool.slots_max);
+            }
+            is_right
+        };
+        Ok(run(permits, work).await?)
+    }
+
+    /// Records a successful login, so that the next one like it bypasses the slow lane.
+    pub fn admitted(&self, attempt: &Attempt) {
+        self.pool.flood.admitted(attempt);
     }
 
     /// Hashes a cleartext password with `scheme` and a random salt.
     pub async fn hash(&self, scheme: Scheme, clear: Vec<u8>) -> Result<Vec<u8>, PasswordsStopped> {
         let mut random = [0; SALT_BYTES];
-        self.randomness.fill(&mut random);
-        self.run(1, move || scheme.hash(&clear, random)).await
+        self.pool.randomness.fill(&mut random);
+        run(self.pool.reserve(self.source, 1).await?, move || scheme.hash(&clear, random)).await
     }
 
     /// Returns the throttle, which LDAP and the admin API share.
     pub fn throttle(&self) -> &Throttle {
-        &self.throttle
+        &self.pool.throttle
+    }
+
+    /// Returns the limit on log lines about failed logins.
+    pub fn log_limit(&self) -> &LogLimit {
+        &self.pool.log_limit
     }
 
     /// See [`generate`].
     pub fn generate(&self) -> String {
-        generate(&*self.randomness)
+        generate(&*self.pool.randomness)
     }
+}
 
-    async fn run<T: Send + 'static>(
-        &self,
-        slots: u32,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, PasswordsStopped> {
-        let _bucket = match self.bucket {
-            Some(bucket) => Some(self.buckets[bucket].acquire().await.map_err(|_| PasswordsStopped)?),
+impl Pool {
+    async fn reserve(&self, source: Option<u64>, slots: u32) -> Result<Permits, PasswordsStopped> {
+        let bucket = match source.map(|source| self.buckets[self.flood.scatter(source) % BUCKETS].clone()) {
+            Some(bucket) => Some(bucket.acquire_owned().await.map_err(|_| PasswordsStopped)?),
             None => None,
         };
-        let slots = slots.clamp(1, self.slots_max);
-        let _slots = self.slots.acquire_many(slots).await.map_err(|_| PasswordsStopped)?;
-        tokio::task::spawn_blocking(work).await.map_err(|_| PasswordsStopped)
+        let slots = self.slots.clone().acquire_many_owned(slots.min(self.slots_max)).await;
+        Ok((bucket, slots.map_err(|_| PasswordsStopped)?))
     }
+
+    fn report(&self, source: u64) {
+        let mut reported = self.reported.lock();
+        if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) && self.log_limit.allows() {
+            *reported = Some(Instant::now());
+            let from = match u32::try_from(source) {
+                Ok(0) => "this machine".to_owned(),
+                Ok(bits) => Ipv4Addr::from_bits(bits).to_string(),
+                Err(_) => format!("{}/64", Ipv6Addr::from_bits(u128::from(source) << 64)),
+            };
+            tracing::warn!(from, "a flood of failed logins: logins from this address are slowed down");
+        }
+    }
+}
+
+/// The thread holds the permits, because it keeps its memory even if the caller is cancelled.
+async fn run<T: Send + 'static>(
+    permits: Permits,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, PasswordsStopped> {
+    let work = move || {
+        let _permits = permits;
+        work()
+    };
+    tokio::task::spawn_blocking(work).await.map_err(|_| PasswordsStopped)
+}
+
+fn is_slow(stored: &[Vec<u8>]) -> bool {
+    stored.iter().any(|value| password::is_slow(value))
+}
+
+/// The values are verified in turn, so the most expensive one determines the memory needed.
+fn slots_for(stored: &[Vec<u8>]) -> u32 {
+    stored.iter().map(|value| password::cost_kib(value)).max().unwrap_or(0).div_ceil(Scheme::Argon2id.cost_kib())
 }
 
 /// Generates a temporary password with 80 bits of entropy. It avoids characters that look alike,
@@ -153,4 +254,21 @@ pub fn generate(randomness: &dyn Randomness) -> String {
 fn any_matches(stored: &[Vec<u8>], clear: &[u8]) -> bool {
     // Check every value, so that the timing does not reveal which one matched.
     stored.iter().fold(false, |found, value| (password::verify(value, clear) == Verdict::Match) | found)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cancelled_hash_keeps_its_slot_until_it_ends() {
+        let pool = Passwords::new(1, Arc::new(bindery_raft::SystemRandomness)).pool;
+        let (finish, finished) = std::sync::mpsc::channel::<()>();
+        assert!(run(pool.reserve(None, 1).await.unwrap(), move || finished.recv()).now_or_never().is_none());
+        assert_eq!(pool.slots.available_permits(), 0);
+        drop(finish);
+        assert!(pool.reserve(None, 1).await.is_ok());
+    }
 }

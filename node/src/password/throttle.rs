@@ -27,7 +27,7 @@ const PER_ACCOUNT: Pace = Pace { free_failures: 100, interval_max: Duration::fro
 const INTERVAL_FIRST: Duration = Duration::from_millis(125);
 /// A client that would have to wait longer than this gets "busy" instead. Clients typically time
 /// out at about this point.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 /// A queue expires after this long without attempts.
 const QUEUE_TTL: Duration = Duration::from_secs(15 * 60);
 /// The maximum number of queues, which take about 1.5 MiB.
@@ -47,8 +47,12 @@ pub enum Account {
 
 /// The queue is too long. The client does not learn whether its password was correct.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too many wrong passwords for this account: try again in a few seconds")]
-pub struct Throttled;
+pub enum Throttled {
+    #[error("too many wrong passwords for this account: try again in a few seconds")]
+    Account,
+    #[error("too many wrong passwords from this address or on this node: try again in a minute")]
+    Source,
+}
 
 /// Identifies a client's host. An IPv6 host usually controls a whole /64, so only that prefix
 /// counts.
@@ -109,7 +113,7 @@ impl Queues {
             turn = turn.max(shared.take_turn(&PER_ACCOUNT, now));
         }
         if turn > now + WAIT_MAX {
-            return Err(Throttled);
+            return Err(Throttled::Account);
         }
         self.evict_if_full(now);
         self.queues.extend([((account, Some(source)), own), ((account, None), shared)]);
@@ -152,6 +156,13 @@ impl Queues {
 pub struct Throttle(Mutex<Queues>);
 
 impl Throttle {
+    /// Returns whether [`Throttle::pace`] would hold back the outcome of an attempt now.
+    pub(super) fn delays(&self, account: Account, source: u64) -> bool {
+        let (queues, now) = (self.0.lock(), Instant::now());
+        let own = queues.get(account, Some(source), now);
+        own.next > now || (!own.is_proven && queues.get(account, None, now).next > now)
+    }
+
     /// Waits until the client may learn whether its password for `dn` was correct.
     pub async fn pace(
         &self,

@@ -5,15 +5,15 @@ use std::time::Duration;
 use bindery_ctl::connect::{PASSWORD_METADATA, USER_METADATA};
 use bindery_ctl::tls::Role;
 use bindery_model::dn::Dn;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use super::incoming::Caller;
 use crate::admin::shared::AdminParts;
 use crate::limits;
-use crate::password::Passwords;
-use crate::password::throttle::Account;
+use crate::password::throttle::{Account, source_of};
+use crate::password::{Attempt, LastLogin, LoginError, Passwords};
 
 /// Delays the reply to a wrong password, to slow down guessing.
 const WRONG_PASSWORD_PAUSE: Duration = Duration::from_secs(1);
@@ -32,26 +32,34 @@ pub enum Listener {
     },
 }
 
-/// Verifies callers' passwords one at a time. LDAP binds use the same hashing queue, so password
-/// guessing on this port must not be able to fill it.
+/// Bounds the pending password checks. LDAP binds use the same hashing queue, so password guessing
+/// on this port must not be able to fill it.
 pub struct Logins {
     places: Semaphore,
-    turn: Mutex<()>,
 }
 
 impl Logins {
     pub fn new() -> Logins {
-        Logins { places: Semaphore::new(LOGINS_MAX), turn: Mutex::new(()) }
+        Logins { places: Semaphore::new(LOGINS_MAX) }
     }
 
-    async fn verify(&self, passwords: &Passwords, stored: &[Vec<u8>], clear: &[u8]) -> Result<bool, Status> {
+    async fn verify(
+        &self,
+        passwords: &Passwords,
+        attempt: Attempt,
+        stored: &[Vec<u8>],
+        clear: &[u8],
+        is_admin: bool,
+    ) -> Result<bool, Status> {
         let Ok(_place) = self.places.try_acquire() else {
             let what =
                 "too many logins at once; try again, use an administrator's certificate, or --data on the node itself";
             return Err(Status::resource_exhausted(what));
         };
-        let _turn = self.turn.lock().await;
-        passwords.verify(stored, clear).await.map_err(|error| Status::unavailable(error.to_string()))
+        passwords.verify_login(attempt, stored, clear, is_admin, &|| true).await.map_err(|error| match error {
+            LoginError::Stopped(_) => Status::unavailable(error.to_string()),
+            LoginError::Throttled(_) => Status::resource_exhausted(error.to_string()),
+        })
     }
 }
 
@@ -169,13 +177,21 @@ pub async fn authorise(
     };
     // Verify the password even if the DN is wrong, so that timing does not reveal the
     // administrator's DN.
-    let is_right = logins.verify(&parts.passwords, &stored, &password).await? && is_admin;
+    let attempt = Attempt {
+        account: Account::Admin,
+        source: peer.map_or(0, |peer| source_of(peer.ip())),
+        last: LastLogin::Never,
+    };
+    let is_right = logins.verify(&parts.passwords, attempt, &stored, &password, is_admin).await?;
     let paced = parts.passwords.throttle().pace(Account::Admin, &user, peer.map(|peer| peer.ip()), is_right).await;
     paced.map_err(|error| Status::resource_exhausted(error.to_string()))?;
     if is_right {
+        parts.passwords.admitted(&attempt);
         return Ok(Some(user));
     }
-    tracing::warn!(peer = ?peer, "administration refused: wrong name or password");
+    if parts.passwords.log_limit().allows() {
+        tracing::warn!(peer = ?peer, "administration refused: wrong name or password");
+    }
     tokio::time::sleep(WRONG_PASSWORD_PAUSE).await;
     Err(Status::unauthenticated("wrong administrator name or password"))
 }
@@ -189,23 +205,16 @@ mod tests {
 
     #[tokio::test]
     async fn the_login_queue_is_bounded() {
-        let logins = std::sync::Arc::new(Logins::new());
+        let logins = Logins::new();
         let passwords = Passwords::new(1, std::sync::Arc::new(bindery_raft::SystemRandomness));
-        let turn = logins.turn.lock().await;
-        let waiting: Vec<_> = (0..LOGINS_MAX)
-            .map(|_| {
-                let (logins, passwords) = (logins.clone(), passwords.clone());
-                tokio::spawn(async move { logins.verify(&passwords, &[b"x".to_vec()], b"x").await })
-            })
-            .collect();
-        tokio::task::yield_now().await;
-        let refused = logins.verify(&passwords, &[], b"x").await.unwrap_err();
-        assert_eq!(refused.code(), tonic::Code::ResourceExhausted);
-        drop(turn);
-        for one in waiting {
-            assert!(one.await.unwrap().unwrap());
-        }
-        assert!(!logins.verify(&passwords, &[], b"x").await.unwrap());
+        let (attempt, stored) =
+            (Attempt { account: Account::Admin, source: 0, last: LastLogin::Never }, [b"x".to_vec()]);
+        let verify = |is_admin| logins.verify(&passwords, attempt, &stored, b"x", is_admin);
+        let pending = logins.places.try_acquire_many(LOGINS_MAX as u32).unwrap();
+        assert_eq!(verify(true).await.unwrap_err().code(), tonic::Code::ResourceExhausted);
+        drop(pending);
+        assert!(verify(true).await.unwrap());
+        assert!(!verify(false).await.unwrap());
     }
 
     #[test]

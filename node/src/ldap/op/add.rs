@@ -5,8 +5,8 @@ use bindery_directory::op::add;
 use bindery_directory::{Identity, ReadLevel};
 use bindery_wire::request::AddRequest;
 
-use super::password;
 use super::request::{check_values, description_text, dn_text, require_here};
+use super::{admin_entry, password};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -33,7 +33,12 @@ pub async fn add(
         attributes.push((description, values));
     }
     let mut request = add::AddRequest { dn: dn_text(request.dn)?, attributes };
+    if !request.attributes.iter().any(|(name, _)| password::is_password(&view, name)) {
+        return Ok(add::prepare(&view, &connection.identity, request)?);
+    }
     password::judge_added(connection, &view, &request)?;
+    let sets_admin_password =
+        admin_entry::is_named(&view, &request.dn) && admin_entry::adopts(&view, &connection.identity, &request)?;
     if password::has_clear_values(
         &view,
         request.attributes.iter().map(|(name, values)| (name.as_str(), values.as_slice())),
@@ -42,6 +47,9 @@ pub async fn add(
         for (description, values) in &mut request.attributes {
             password::hash_clear_values(connection, &view, description, values).await?;
         }
+    }
+    if sets_admin_password {
+        return admin_entry::prepare_add(&view, &connection.identity, request);
     }
     Ok(add::prepare(&view, &connection.identity, request)?)
 }

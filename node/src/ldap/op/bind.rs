@@ -4,8 +4,8 @@ use bindery_directory::Identity;
 use bindery_directory::command::PasswordEvent;
 use bindery_wire::request::{Authentication, BindRequest};
 
-use super::password;
 use super::request::dn_text;
+use super::{login, rehash};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -45,8 +45,14 @@ async fn authenticate(
         return Err(Answer::invalid_credentials());
     }
     let name = dn_text(request.name)?;
-    let target = connection.view(controls).await?.bind_target(&name)?;
-    let verdict = password::try_password(connection, &name, target.as_ref(), password, PasswordEvent::Login).await?;
+    let (target, rehashes) = {
+        let view = connection.view(controls).await?;
+        (view.bind_target(&name)?, view.settings().in_force().rehashes)
+    };
+    let verdict = login::try_password(connection, &name, target.as_ref(), password, PasswordEvent::Login).await?;
+    if let Some(target) = target.as_ref().filter(|_| rehashes && verdict.admitted) {
+        rehash::start(connection, target, password);
+    }
     let latest = || connection.server.reads.latest();
     // A refusal must look the same whether or not the name exists.
     let governed = controls.password_policy

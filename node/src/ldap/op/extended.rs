@@ -9,8 +9,8 @@ use bindery_wire::extended::{PasswordModifyRequest, write_password_modify_respon
 use bindery_wire::oid::extended as oid;
 use bindery_wire::request::ExtendedRequest;
 
-use super::password;
 use super::write::replicate;
+use super::{login, password};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -25,7 +25,10 @@ pub async fn extended(
     let name = String::from_utf8_lossy(request.name);
     match name.as_ref() {
         oid::WHO_AM_I if request.value.is_some() => (Answer::protocol("Who am I? takes no value"), None),
-        oid::WHO_AM_I => who_am_i(connection),
+        oid::WHO_AM_I => match connection.require_active_now() {
+            Ok(()) => who_am_i(connection),
+            Err(answer) => (answer, None),
+        },
         oid::PASSWORD_MODIFY => match password_modify(connection, request.value, controls).await {
             Ok(value) => (Answer::success(), value),
             Err(answer) => (answer, None),
@@ -64,8 +67,7 @@ async fn password_modify(
     password::require_access(connection, &view, &name, account.as_ref())?;
     if let Some(old) = request.old_password {
         password::check_length(old)?;
-        let verdict =
-            password::try_password(connection, &name, account.as_ref(), old, PasswordEvent::Confirmed).await?;
+        let verdict = login::try_password(connection, &name, account.as_ref(), old, PasswordEvent::Confirmed).await?;
         if !verdict.admitted {
             return Err(Answer::wrong_old_password());
         }
@@ -88,7 +90,8 @@ async fn password_modify(
     }
     if let Some(account) = &account {
         let new = Scheme::ClearText.hash(&clear, [0; 16]);
-        password::judge_new(connection, &view, account, &[new], request.old_password.is_some()).await?;
+        password::judge_new(connection, &view, account, &[new], request.old_password.is_some(), generated.is_some())
+            .await?;
     }
     let hashed = connection.passwords().hash(connection.server.password_scheme(), clear).await?;
     if is_admin {

@@ -120,10 +120,11 @@ impl Follower {
 
     fn step(&mut self, connection: &mut Connection) -> Result<Slice, Answer> {
         let (began, view) = (Instant::now(), self.view.clone().unwrap_or_else(|| connection.server.reads.latest()));
+        connection.require_active_now()?;
         let history = view.history().ok_or_else(Answer::refresh_required)?;
         match self.stage {
             Stage::Persist if self.position < history.floor => return Err(Answer::refresh_required()),
-            Stage::Persist => view.require_bound(&connection.identity)?,
+            Stage::Persist => {}
             _ if self.view.is_none() => return Err(Answer::unavailable("the refresh stalled; start it again")),
             _ if self.query.is_late(began) => return Err(Answer::time_limit()),
             _ => {}

@@ -2,17 +2,21 @@
 //! answer. `request`, `password` and `write` hold the steps that they share.
 
 pub mod add;
+mod admin_entry;
 pub mod bind;
 pub mod compare;
 pub mod delete;
 pub mod extended;
 pub mod follow;
+mod login;
 pub mod modify;
 pub mod modify_dn;
 mod notify;
 mod parents_first;
 pub mod password;
+mod policy_notice;
 pub mod query;
+mod rehash;
 mod request;
 pub mod search;
 pub mod update;

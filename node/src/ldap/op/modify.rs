@@ -4,8 +4,8 @@ use bindery_directory::command::{ChangeKind, Command};
 use bindery_directory::op::modify;
 use bindery_wire::request::{ChangeOperation, ModifyRequest};
 
-use super::password;
 use super::request::{check_values, description_text, dn_text, require_here};
+use super::{admin_entry, password};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -42,8 +42,15 @@ pub async fn modify(
         )?;
         modify::prepare(view, &connection.identity, request.clone())?;
         password::judge_steps(connection, view, &mut request).await?;
+        let is_admin = admin_entry::is_named(view, &request.dn);
         for (_, description, values) in request.changes.iter_mut().filter(|(kind, ..)| *kind != ChangeKind::Delete) {
+            if is_admin && password::is_password(view, description) {
+                admin_entry::check_new(values)?;
+            }
             password::hash_clear_values(connection, view, description, values).await?;
+        }
+        if is_admin {
+            return admin_entry::prepare_modify(view, &connection.identity, request, controls.assertion.is_some());
         }
     }
     Ok(modify::prepare(view, &connection.identity, request)?)

@@ -1,76 +1,19 @@
-//! Verifies the passwords that clients present, and checks and hashes new ones
-//! (draft-behera-ldap-password-policy 8).
+//! Checks and hashes new passwords (draft-behera-ldap-password-policy 8.2).
 
-use bindery_directory::command::{BindVerdict, ChangeKind, PasswordEvent};
-use bindery_directory::op::{add, modify};
+use bindery_directory::command::{ChangeKind, PasswordEvent};
+use bindery_directory::op::{account, add, modify};
 use bindery_directory::password_policy::{Account, PasswordPolicy, PasswordRefusal, QualityCheck};
-use bindery_directory::{BindTarget, Identity, OpError, OpErrorKind, ReadView, Screen};
+use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, OpErrorKind, ReadView, Screen};
 use bindery_model::dn::Dn;
 use bindery_model::password;
 use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::Request;
-use xxhash_rust::xxh3::xxh3_64;
 
+use super::login::try_password;
 use super::request::description_text;
 use crate::ldap::connection::Connection;
 use crate::ldap::respond::Answer;
 use crate::limits;
-use crate::password::throttle;
-
-/// Verifies a password against `target`, the account that `name` resolved to. Applies the throttle
-/// and the password policy. `right` is the event to record if the password is correct.
-pub(super) async fn try_password(
-    connection: &mut Connection,
-    name: &str,
-    target: Option<&BindTarget>,
-    clear: &[u8],
-    right: PasswordEvent,
-) -> Result<BindVerdict, Answer> {
-    let account = target.and_then(|target| match (&target.identity, &target.account) {
-        (Identity::User { dn, id }, Some(account)) => Some((dn, *id, account)),
-        _ => None,
-    });
-    let locked = account.is_some_and(|(_, id, account)| connection.server.accounts.is_locked(id, account));
-    let Some(stored) = target.map(|target| &target.passwords[..]).filter(|stored| !stored.is_empty()) else {
-        let server = &connection.server;
-        let normal = Dn::parse(name).and_then(|dn| dn.normalize(server.reads.latest().schema()));
-        let normal = normal.map(|name| name.key()).unwrap_or_default();
-        connection.passwords().verify_none(server.password_scheme(), &normal, clear).await?;
-        pace(connection, throttle::Account::Unknown(xxh3_64(&normal)), name, false).await?;
-        return Ok(BindVerdict { locked, ..BindVerdict::default() });
-    };
-    let matches = connection.passwords().verify(stored, clear).await?;
-    let tried = match target.map(|target| &target.identity) {
-        Some(Identity::User { id, .. }) => throttle::Account::Entry(*id),
-        _ => throttle::Account::Admin,
-    };
-    pace(connection, tried, name, matches && !locked).await?;
-    if locked {
-        return Ok(BindVerdict { locked, ..BindVerdict::default() });
-    }
-    let Some((dn, id, _)) = account else {
-        return Ok(BindVerdict { admitted: matches, ..BindVerdict::default() });
-    };
-    let event = if matches { right } else { PasswordEvent::Wrong };
-    // Box this future, because most logins never get here.
-    let judged = Box::pin(connection.server.accounts.judge(id, event, connection.link.address())).await?;
-    if let Some(index) = judged.written {
-        connection.wrote(index);
-    }
-    if !matches && judged.verdict.locked {
-        tracing::warn!(dn, peer = ?connection.link.peer, "account locked: too many wrong passwords");
-    }
-    Ok(judged.verdict)
-}
-
-/// Delays the answer if many wrong passwords were tried on the account.
-async fn pace(connection: &Connection, account: throttle::Account, dn: &str, is_right: bool) -> Result<(), Answer> {
-    let server = &connection.server;
-    if !is_right && !server.reads.latest().settings().in_force().throttles_guessing {
-        return Ok(());
-    }
-    Ok(server.passwords.throttle().pace(account, dn, connection.link.peer.map(|peer| peer.ip()), is_right).await?)
-}
 
 /// Returns whether the request is allowed while the client must change its password (section
 /// 8.1.2.2 of the draft).
@@ -112,13 +55,46 @@ pub(super) fn judge_added(connection: &Connection, view: &ReadView, request: &ad
     for (_, values) in request.attributes.iter().filter(|(name, _)| is_password(view, name)) {
         check_stored(connection, values, values.len())?;
     }
+    // A faulty entry is reported later, after the check of access.
+    if account::manages_new_password(view, &connection.identity, request).unwrap_or(false) {
+        return Ok(());
+    }
     let mut given = request.attributes.iter();
     let own =
         given.find(|(name, _)| view.schema().attribute(name).is_some_and(|own| own.name() == "pwdPolicySubentry"));
     let own = own.and_then(|(_, values)| values.first());
     let policy = view.password_policy(own.map(Vec::as_slice))?;
     let passwords = request.attributes.iter().filter(|(name, _)| is_password(view, name));
-    Ok(passwords.flat_map(|(_, values)| values).try_for_each(|value| check_quality(view, policy.as_ref(), value))?)
+    let new: Vec<Vec<u8>> = passwords.flat_map(|(_, values)| values).cloned().collect();
+    new.iter().try_for_each(|value| check_quality(view, policy.as_ref(), value))?;
+    check_content(view, view.password_policy_id(own.map(Vec::as_slice))?, &request.dn, &new, |wanted| {
+        let id = |name: &str| view.schema().attribute_id(name.as_bytes());
+        let given = request.attributes.iter().filter(|(name, _)| id(name).is_some() && id(name) == id(wanted));
+        Ok(given.flat_map(|(_, values)| values).cloned().collect())
+    })
+}
+
+/// Checks new passwords against the content rules of a policy. `values` reads an attribute of the
+/// account `dn`.
+fn check_content(
+    view: &ReadView,
+    policy_id: Option<u64>,
+    dn: &str,
+    new: &[Vec<u8>],
+    values: impl Fn(&str) -> Result<Vec<Vec<u8>>, DirectoryError>,
+) -> Result<(), Answer> {
+    let Some(policy_id) = policy_id else { return Ok(()) };
+    let Some(rules) = view.password_checker(policy_id)?.rules else { return Ok(()) };
+    let mut personal = Vec::new();
+    if rules.checks_rdn
+        && let Some(rdn) = Dn::parse(dn).map_err(Answer::invalid_dn)?.rdn()
+    {
+        personal.extend(rdn.avas().iter().map(|ava| ava.value().to_vec()));
+    }
+    for attribute in &rules.attributes {
+        personal.extend(values(attribute)?);
+    }
+    Ok(new.iter().filter_map(|value| password::clear_of(value)).try_for_each(|clear| rules.check(clear, &personal))?)
 }
 
 /// Checks a new password against the account's policy, if any, and the setting `password.screen`.
@@ -175,13 +151,6 @@ pub(super) async fn judge_steps(
         // the log.
         return Ok(view.require_known(&request.dn, &connection.identity)?);
     };
-    if target.identity == Identity::Admin {
-        // This holds even if an entry has the administrator's DN, because binds ignore its
-        // password.
-        let what =
-            "the administrator's password is not an attribute: set it with ldappasswd, or \"bindery passwd --admin\"";
-        return Err(Answer::unwilling(what));
-    }
     let (mut new, mut old_given) = (Vec::new(), false);
     let mut count = target.passwords.len();
     for (kind, name, values) in &mut request.changes {
@@ -209,7 +178,7 @@ pub(super) async fn judge_steps(
             }
         }
     }
-    judge_new(connection, view, &target, &new, old_given).await
+    judge_new(connection, view, &target, &new, old_given, false).await
 }
 
 /// Returns the stored values that match an old password. Fails if there are none, so that a
@@ -236,21 +205,28 @@ async fn stored_old(
 }
 
 /// Checks new passwords, as the client sent them, against the policy of `target`. An empty `new`
-/// means that the request only deletes passwords. The administrator is exempt.
+/// means that the request only deletes passwords. The administrator is exempt, and so is a client
+/// that manages the password of another account. A generated password skips the content rules.
 pub(super) async fn judge_new(
     connection: &Connection,
     view: &ReadView,
     target: &BindTarget,
     new: &[Vec<u8>],
     old_given: bool,
+    is_generated: bool,
 ) -> Result<(), Answer> {
     if connection.identity == Identity::Admin {
         return Ok(());
     }
-    let (Identity::User { id, .. }, Some(Account { policy, state, .. })) = (&target.identity, &target.account) else {
+    let Identity::User { id, dn } = &target.identity else { return Ok(()) };
+    let by_owner = matches!(&connection.identity, Identity::User { id: own, .. } if own == id);
+    if !by_owner && view.manages_password(&connection.identity, *id)? {
+        return Ok(());
+    }
+    let Some(Account { policy, state, policy_id }) = &target.account else {
         return Ok(new.iter().try_for_each(|value| check_quality(view, None, value))?);
     };
-    if matches!(&connection.identity, Identity::User { id: own, .. } if own == id) {
+    if by_owner {
         policy.owner_may_change(state, connection.server.accounts.now_us())?;
         // This covers plain deletions too. Otherwise a client could bypass the rule by deleting
         // the password first.
@@ -259,6 +235,7 @@ pub(super) async fn judge_new(
         }
     }
     new.iter().try_for_each(|value| check_quality(view, Some(policy), value))?;
+    check_content(view, policy_id.filter(|_| !is_generated), dn, new, |name| view.stored_values(*id, name))?;
     let used = view.used_passwords(*id, policy)?;
     for value in new {
         let known = match password::clear_of(value) {
