@@ -79,4 +79,4 @@ pub use whole::incoming::{Incoming, Placed};
 pub use whole::index_range::IndexRange;
 pub use whole::load_store::{LoadWriter, framer};
 pub use whole::snapshot::{Restore, SnapshotReader};
-pub use whole::{bulk, bundle};
+pub use whole::{bulk, bundle, mirror};

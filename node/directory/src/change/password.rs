@@ -16,7 +16,7 @@ use bindery_model::schema::{AttrId, Schema};
 const PASSWORD_SYNTAX: &str = "1.3.6.1.4.1.1466.115.121.1.40";
 
 /// The attributes that hold account state, whether the server or an administrator sets them.
-const ACCOUNT_ATTRIBUTES: [&str; 12] = [
+pub(crate) const ACCOUNT_ATTRIBUTES: [&str; 12] = [
     DISABLED,
     "pwdAccountLockedTime",
     "pwdAccountTmpLockoutEnd",

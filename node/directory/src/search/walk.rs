@@ -28,7 +28,7 @@ struct Level {
 /// The entry that a walk is visiting.
 pub struct WalkedEntry<'a> {
     view: &'a ReadView,
-    id: u64,
+    pub(crate) id: u64,
     entry: StoredEntry<'a>,
 }
 

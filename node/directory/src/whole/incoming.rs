@@ -14,7 +14,7 @@
 use super::bulk::{Duplicates, NameRecord, Problem, SortSpace, SortedValues, UniqueValues, damaged};
 use crate::change::new_entry::{self, Origin, Spelled};
 use crate::change::operational::Operational;
-use crate::command::{Add, ExistingMode};
+use crate::command::{Add, COMMAND_BYTES_MAX, ExistingMode};
 use crate::error::Stop;
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::settings::Settings;
@@ -34,6 +34,9 @@ use std::sync::Arc;
 /// Number of lookups before the view is refreshed, so that no version stays pinned for long.
 const LOOKUPS_PER_VIEW: u64 = 1_000;
 
+/// An entry must fit into a command, along with the names of the requester and the node.
+const ENTRY_BYTES_MAX: usize = COMMAND_BYTES_MAX - (4 << 10);
+
 /// Marks for entries that are not yielded in input order: rejected (`LEFT_OUT`) or deferred
 /// (`LATE`).
 const LEFT_OUT: u8 = 0;
@@ -51,6 +54,8 @@ pub struct Incoming {
     /// Ordinal -> (line, entry).
     entries: Spool,
     unique: Option<UniqueValues>,
+    /// Returns the latest view, if the load leaves existing entries as they are.
+    kept: Option<Box<dyn Fn() -> ReadView + Send>>,
     key: Vec<u8>,
     value: Vec<u8>,
 }
@@ -75,9 +80,16 @@ impl Incoming {
             unique: UniqueValues::new(view, || sorter(sort_space, ".unique")),
             entries: Spool::new(sort_space.files.clone(), sort_space.path(".entries"))?,
             sort_space: sort_space.clone(),
+kept: None,
             key: Vec::new(),
             value: Vec::new(),
         })
+    }
+
+    /// Declares that the load does not replace the entries that exist in `newest`. Their records
+    /// in the input then claim no unique values.
+    pub fn keep_existing(&mut self, newest: impl Fn() -> ReadView + Send + 'static) {
+        self.kept = Some(Box::new(newest));
     }
 
     /// Validates and spools an entry. Returns a problem instead if the entry is invalid.
@@ -90,13 +102,22 @@ impl Incoming {
     pub fn add(&mut self, line: u64, ordinal: u64, add: Add) -> Result<Option<Problem>, DirectoryError> {
         let dn = add.dn.clone();
         let mut record = line.to_be_bytes().to_vec();
+if add.encoded_len() > ENTRY_BYTES_MAX {
+            let what = format!(
+                "the entry does not fit into one change of {} MiB; leave out some of its values, and add those with ldapmodify",
+                COMMAND_BYTES_MAX >> 20
+            );
+            return Ok(Some(Problem { line, dn, error: OpError::new(OpErrorKind::AdminLimitExceeded, what) }));
+        }
         add.encode_raw(&mut record);
         let (name, entry) = match self.check(line, ordinal, &dn, add) {
             Ok(checked) => checked,
             Err(error) => return Ok(Some(Problem { line, dn, error })),
         };
         if let Some(unique) = &mut self.unique {
-            unique.add(ordinal, &name, &entry)?;
+let view = self.kept.as_ref().map(|newest| newest());
+let kept = view.map(|view| dit::resolve(view.store(), view.settings().naming_contexts(), &name));
+if !matches!(kept.transpose()?, Some(Resolved::Found { .. })) {             unique.add(ordinal, &name, &entry)?; }
         }
         self.names.push(&self.key, &self.value)?;
         self.entries.push(&ordinal.to_be_bytes(), &record)?;
@@ -189,7 +210,7 @@ fn find_duplicates(
         if looked_up % LOOKUPS_PER_VIEW == 0 {
             view = newest();
         }
-        view.has_unique(at, attribute, key)
+        Ok(view.unique_holder(at, attribute, key)?.is_some())
     })
 }
 
@@ -257,7 +278,9 @@ impl Path {
         let (ordinal, late) = if id.is_some() { (0, false) } else { (record.ordinal, late) };
         self.above.push(Above { name_bytes: name.len(), id, ordinal, late });
         if refused {
-            return Err(OpError::new(OpErrorKind::EntryAlreadyExists, "the entry exists already").into());
+            let what = "the entry exists already; use --existing skip to keep it, --existing replace to overwrite it, \
+                        or --mirror to also delete what the input lacks";
+return Err(OpError::new(OpErrorKind::EntryAlreadyExists, what).into());
         }
         match double {
             Some(error) if self.mode == ExistingMode::Replace => Err(error.into()),

@@ -8,6 +8,7 @@
 //! * `bulk` produces the records of a load into an empty directory, and `load_store` stages them
 //!   on each node.
 //! * `incoming` validates and orders a load into a non-empty directory.
+//! * `mirror` makes subtrees equal to such a load.
 //! * `index_range` produces the posting lists of an online index build.
 //! * `consistency` checks the trees against each other, using `pair_sum` for indexes.
 
@@ -18,5 +19,6 @@ pub(crate) mod incoming;
 pub(crate) mod index_range;
 pub(crate) mod install;
 pub(crate) mod load_store;
+pub mod mirror;
 pub(crate) mod pair_sum;
 pub(crate) mod snapshot;

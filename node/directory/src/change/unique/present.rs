@@ -58,13 +58,13 @@ impl ReadView {
         Ok(pairs)
     }
 
-    /// Returns whether an entry holds `key` in the domain at position `at`.
-    pub(crate) fn has_unique(&self, at: usize, attribute: AttrId, key: &[u8]) -> Result<bool, DirectoryError> {
+    /// Returns the entry that holds `key` in the domain at position `at`.
+    pub(crate) fn unique_holder(&self, at: usize, attribute: AttrId, key: &[u8]) -> Result<Option<u64>, DirectoryError> {
         // The setting may have changed since the caller obtained `at`. Apply checks again anyway.
         let domain = self.config.unique.domains.get(at).filter(|domain| domain.attributes.contains(&attribute));
-        let Some(domain) = domain else { return Ok(false) };
+        let Some(domain) = domain else { return Ok(None) };
         match self.holders().find(domain, attribute, key, 1, |_| false) {
-            Ok(found) => Ok(!found.is_empty()),
+            Ok(found) => Ok(found.first().copied()),
             Err(Stop::Failed(error)) => Err(error),
             Err(Stop::Refused { error, .. }) => Err(DirectoryError::inconsistent(error.diagnostic)),
         }

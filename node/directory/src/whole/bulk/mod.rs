@@ -74,12 +74,12 @@ pub struct Problem {
     pub error: OpError,
 }
 
-/// A bit set of entry ordinals.
+/// A bit set of entry ordinals or ids.
 #[derive(Default)]
-struct Ordinals(Vec<u64>);
+pub(crate) struct Ordinals(Vec<u64>);
 
 impl Ordinals {
-    fn insert(&mut self, ordinal: u64) {
+    pub(crate) fn insert(&mut self, ordinal: u64) {
         let word = (ordinal / 64) as usize;
         if self.0.len() <= word {
             self.0.resize(word + 1, 0);
@@ -91,7 +91,7 @@ impl Ordinals {
         self.0.is_empty()
     }
 
-    fn contains(&self, ordinal: u64) -> bool {
+    pub(crate) fn contains(&self, ordinal: u64) -> bool {
         self.0.get((ordinal / 64) as usize).is_some_and(|word| word >> (ordinal % 64) & 1 == 1)
     }
 }

@@ -1,0 +1,232 @@
+//! Removes the differences that a survey has found.
+//!
+//! Deletions come first, because they free names and unique values. Renames follow. Contents come
+//! last and are compared anew, because the earlier steps also change the groups.
+//!
+//! A rename can be impossible, for example if two entries have swapped names. The later steps go
+//! by name alone, so they still write such an entry in the right place, with its UUID.
+
+use super::replay::{Item, Replay, sorter};
+use super::survey::{Mirror, each_below};
+use super::wanted::{Wanted, find_dn};
+use super::target::{MirrorError, Refusal, Target};
+use crate::change::validate::has_value;
+use crate::command::{
+    Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ENTRIES_MAX, ExistingMode, Modify, ModifyDn, Operation,
+};
+use crate::error::OpErrorKind;
+use crate::tree::name::Name;
+use crate::tree::{dit, stored, tables};
+use crate::whole::bulk::{Ordinals, SortSpace, damaged};
+use bindery_model::entry::{AttributeDescription, Entry};
+use bindery_model::schema::AttrId;
+use bindery_store::Sorted;
+use prost::Message;
+
+/// An entry's id plus this number stands in for a required value during a swap. Digits suit nearly
+/// every syntax, and systems do not assign user or group ids this high.
+const STAND_IN_BASE: u64 = 4_000_000_000;
+
+impl Mirror {
+    /// Makes the directory equal to the input, writing blocks of about `block_bytes`.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, if a change is refused, or if `target` fails. Earlier changes stay.
+    pub fn converge(self, block_bytes: usize, target: &dyn Target) -> Result<(), MirrorError> {
+        let Mirror { space, mut input, mut tops, covered, staying, renames, tally } = self;
+        if tally.deleted > 0 {
+            delete(&mut tops, &space, |id| covered.contains(id) && !staying.contains(id), tally.renamed > 0, target)?;
+        }
+        if tally.renamed > 0 {
+            rename(&mut input, renames.finish()?, target)?;
+            let mut named = Ordinals::default();
+            input.retain(|_, item| {
+                if let Some(id) = find_dn(&target.view()?, &item.add.dn)? {
+                    named.insert(id);
+                }
+                Ok(true)
+            })?;
+            delete(&mut tops, &space, |id| covered.contains(id) && !named.contains(id), false, target)?;
+        }
+        if tally.added + tally.replaced + tally.renamed + tally.deleted == 0 {
+            return Ok(());
+        }
+        let mut block = Block { target, entries: Vec::new(), bytes: 0, bytes_max: block_bytes };
+        put_uncontested(&mut input, &mut block)?;
+        put_contested(&mut input, &covered, &mut block)
+    }
+}
+
+/// Deletes the entries that `goes` selects, children first. With `spare_parents`, skips those that
+/// still have children.
+fn delete(
+    tops: &mut Replay,
+    space: &SortSpace,
+    goes: impl Fn(u64) -> bool,
+    spare_parents: bool,
+    target: &dyn Target,
+) -> Result<(), MirrorError> {
+    let (mut reversed, mut rank) = (sorter(space, ".deletions"), u64::MAX);
+    each_below(tops, target, |_, id, dn| {
+        if goes(id) {
+            rank -= 1;
+            reversed.push(&rank.to_be_bytes(), dn.as_bytes())?;
+        }
+        Ok(())
+    })?;
+    let mut reversed = reversed.finish()?;
+    while let Some((_, dn)) = reversed.next()? {
+        let dn = String::from_utf8_lossy(dn).into_owned();
+        if let Err(Refusal { error, .. }) = target.write(Operation::Delete(Delete { dn: dn.clone(), subtree: false }))? {
+            match error.kind {
+                OpErrorKind::NoSuchObject => {}
+                OpErrorKind::NotAllowedOnNonLeaf if spare_parents => {}
+                _ => return Err(MirrorError::Refused { dn, error }),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Renames entries in the order of their new names, and adds the new parents that they need.
+fn rename(input: &mut Replay, mut renames: Sorted, target: &dyn Target) -> Result<(), MirrorError> {
+    let mut has_next = renames.advance()?;
+    let mut ancestors: Vec<(Vec<u8>, Add)> = Vec::new();
+    input.retain(|key, Item { add, .. }| {
+        ancestors.retain(|(above, _)| key.starts_with(above));
+        if has_next && renames.record().0 == key {
+            let id = tables::parse_u64(renames.record().1).ok_or_else(damaged)?;
+            has_next = renames.advance()?;
+            for (_, parent) in ancestors.drain(..) {
+                if find_dn(&target.view()?, &parent.dn)?.is_none() {
+                    let block = AddBlock { entries: vec![parent], mode: ExistingMode::Skip as i32 };
+                    attempt(Operation::AddBlock(block), target)?;
+                }
+            }
+            let view = target.view()?;
+            let new = Name::parse(&add.dn, view.schema())?.dn;
+            // An entry has often moved along with its parent.
+            if let Some(dn) = dit::dn_text(view.store(), id)?.filter(|dn| *dn != new.to_string()) {
+                let new_rdn = new.rdn().map(ToString::to_string).unwrap_or_default();
+                let new_superior = new.parent().map(|parent| parent.to_string());
+                let request = ModifyDn { dn, new_rdn, delete_old_rdn: true, new_superior };
+                // The entry's class may require the attribute of the old RDN.
+                if !attempt(Operation::ModifyDn(request.clone()), target)? {
+                    attempt(Operation::ModifyDn(ModifyDn { delete_old_rdn: false, ..request }), target)?;
+                }
+            }
+        }
+        ancestors.push((key.to_vec(), add));
+        Ok(true)
+    })
+}
+
+/// Returns whether the operation was applied. A later step makes up for a refusal, or reports it.
+fn attempt(operation: Operation, target: &dyn Target) -> Result<bool, MirrorError> {
+    Ok(target.write(operation)?.is_ok())
+}
+
+/// Writes the entries that differ. Leaves those in `input` that wait for a unique value.
+fn put_uncontested(input: &mut Replay, block: &mut Block<'_>) -> Result<(), MirrorError> {
+    let mut missing_parent: Option<Vec<u8>> = None;
+    input.retain(|key, Item { add, .. }| {
+        block.target.advance();
+        if missing_parent.as_ref().is_some_and(|parent| key.starts_with(parent)) {
+            return Ok(true);
+        }
+        let view = block.target.view()?;
+        let wanted = Wanted::new(&view, &add)?;
+        if let Some(id) = wanted.occupant
+            && wanted.equals(&stored::load_whole(view.store(), id)?.entry, view.schema())
+        {
+            return Ok(false);
+        }
+        if !wanted.rivals(&view)?.is_empty() {
+            missing_parent = wanted.occupant.is_none().then(|| key.to_vec());
+            return Ok(true);
+        }
+        block.push(add).map(|()| false)
+    })?;
+    block.flush()
+}
+
+/// Writes the remaining entries. A rival that still holds a value is itself among them, so it can
+/// give up the value now and get its final content shortly.
+fn put_contested(input: &mut Replay, covered: &Ordinals, block: &mut Block<'_>) -> Result<(), MirrorError> {
+    let target = block.target;
+    input.retain(|_, Item { add, .. }| {
+        let wanted = Wanted::new(&target.view()?, &add)?;
+        if !wanted.rivals(&target.view()?)?.is_empty() {
+            block.flush()?;
+            for (rival, attribute) in wanted.rivals(&target.view()?)? {
+                if covered.contains(rival) {
+                    release(rival, attribute, &wanted, target)?;
+                }
+            }
+        }
+        block.push(add).map(|()| false)
+    })?;
+    block.flush()
+}
+
+/// Takes the values of the `unique` attribute that `wanted` has away from the entry `rival`.
+fn release(rival: u64, unique: AttrId, wanted: &Wanted, target: &dyn Target) -> Result<(), MirrorError> {
+    let view = target.view()?;
+    let schema = view.schema();
+    let Some((dn, kind)) = dit::dn_text(view.store(), rival)?.zip(schema.attribute_by_id(unique)) else { return Ok(()) };
+    // Subtypes and options share the attribute's values.
+    let mut claimed: Entry = Entry::new();
+    for value in schema.subtypes(unique).iter().flat_map(|id| wanted.entry.values_of(*id)) {
+        claimed.push(AttributeDescription::plain(unique), value.to_vec());
+    }
+    let held = stored::load_whole(view.store(), rival)?.entry.attributes;
+    for mut attribute in held.into_iter().filter(|own| schema.subtypes(unique).contains(&own.description.id)) {
+        attribute.values.retain(|value| has_value(&claimed, kind, value, schema));
+        if attribute.values.is_empty() {
+            continue;
+        }
+        let description = attribute.description.to_text(schema).unwrap_or_default();
+        let step = |kind: ChangeKind, values| Change {
+            kind: kind as i32,
+            attribute: Some(AttributeValues { description: description.clone(), values }),
+        };
+        let mut modify = Modify { dn: dn.clone(), changes: vec![step(ChangeKind::Delete, attribute.values)] };
+        if !attempt(Operation::Modify(modify.clone()), target)? {
+            modify.changes.push(step(ChangeKind::Add, vec![STAND_IN_BASE.saturating_add(rival).to_string().into_bytes()]));
+            attempt(Operation::Modify(modify), target)?;
+        }
+    }
+    Ok(())
+}
+
+/// Entries that will be added or replaced by one command.
+struct Block<'a> {
+    target: &'a dyn Target,
+    entries: Vec<Add>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Block<'_> {
+    fn push(&mut self, add: Add) -> Result<(), MirrorError> {
+        let bytes = add.encoded_len();
+        if self.entries.len() == ENTRIES_MAX || self.bytes + bytes > self.bytes_max {
+            self.flush()?;
+        }
+        self.bytes += bytes;
+        self.entries.push(add);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), MirrorError> {
+        if self.entries.is_empty() {
+            return Ok(());
+        }
+        self.bytes = 0;
+        let names: Vec<String> = self.entries.iter().map(|add| add.dn.clone()).collect();
+        let block = AddBlock { entries: std::mem::take(&mut self.entries), mode: ExistingMode::Replace as i32 };
+        self.target.write(Operation::AddBlock(block))?.map_err(|Refusal { error, entry }| {
+            MirrorError::Refused { dn: names.get(entry.unwrap_or(0) as usize).cloned().unwrap_or_default(), error }
+        })
+    }
+}

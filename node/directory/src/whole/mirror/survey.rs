@@ -1,0 +1,207 @@
+//! Finds the differences between the input and the directory.
+//!
+//! Entries are paired by name if their UUIDs agree, or if the input has none. The rest are paired
+//! by UUID, which finds the renames, and then by name alone.
+
+use super::replay::{Item, Replay, sorter};
+use super::wanted::{Wanted, find_dn, uuid};
+use super::target::{Difference, MirrorError, Tally, Target};
+use crate::change::{new_entry, unique};
+use crate::error::{OpError, OpErrorKind};
+use crate::search::walk::Walk;
+use crate::state::view::ReadView;
+use crate::tree::name::Name;
+use crate::tree::tables::ROOT_ID;
+use crate::tree::{dit, stored};
+use crate::whole::bulk::{Ordinals, Problem, SortSpace};
+use crate::whole::incoming::Placed;
+use bindery_model::schema::AttrId;
+use bindery_store::{Sorted, Sorter};
+use prost::Message;
+
+/// The last byte of a key in the list of unpaired entries. For each UUID, the stored entry sorts
+/// first.
+const STORED: u8 = 0;
+const GIVEN: u8 = 1;
+
+/// The input of a mirror, and its differences from the directory.
+pub struct Mirror {
+    pub(super) space: SortSpace,
+    /// The input by normalised DN, parents first.
+    pub(super) input: Replay,
+    /// The tops of the subtrees that the input covers.
+    pub(super) tops: Replay,
+    /// The ids of the entries in those subtrees, and of those among them that stay.
+    pub(super) covered: Ordinals,
+    pub(super) staying: Ordinals,
+    /// New normalised DN -> id of the entry to rename.
+    pub(super) renames: Sorter,
+    pub(super) tally: Tally,
+}
+
+impl Mirror {
+    /// Compares the validated `entries` with the directory, and reports to `target`.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, or if `target` does.
+    pub fn survey(mut entries: Placed, space: &SortSpace, target: &dyn Target) -> Result<Mirror, MirrorError> {
+        let mut by_name = sorter(space, ".by-name");
+        while let Some((line, add)) = entries.next()? {
+            let key = Name::parse(&add.dn, target.view()?.schema())?.norm.key();
+            by_name.push(&key, &Item { add, line, ..Item::default() }.encode_to_vec())?;
+        }
+        drop(entries);
+        let mut mirror = Mirror {
+            space: space.clone(),
+            input: Replay::new(space, ".input")?,
+            tops: Replay::new(space, ".tops")?,
+            covered: Ordinals::default(),
+            staying: Ordinals::default(),
+            renames: sorter(space, ".renames"),
+            tally: Tally::default(),
+        };
+        let (mut unpaired, mut rivals) = (sorter(space, ".unpaired"), Replay::new(space, ".rivals")?);
+        mirror.pair_by_name(by_name.finish()?, &mut unpaired, &mut rivals, target)?;
+        let mut leaving = Replay::new(space, ".leaving")?;
+        each_below(&mut mirror.tops, target, |view, id, dn| {
+            mirror.covered.insert(id);
+            mirror.tally.covered += 1;
+            if !mirror.staying.contains(id) {
+                let item = Item::named(dn, Some(id));
+                if let Some(mut key) = uuid(&stored::load(view.store(), id)?.entry, view.schema()) {
+                    key.push(STORED);
+                    unpaired.push(&key, &item.encode_to_vec())?;
+                }
+                leaving.push(&id.to_be_bytes(), &item)?;
+            }
+            Ok(())
+        })?;
+        mirror.pair_by_uuid(unpaired.finish()?, target)?;
+        leaving.retain(|_, item| {
+            if item.id.is_some_and(|id| !mirror.staying.contains(id)) {
+                mirror.count(Difference::Delete(&item.add.dn), target);
+            }
+            Ok(false)
+        })?;
+        // Only an entry outside the covered subtrees keeps a value that the input assigns.
+        rivals.retain(|_, Item { add, line, id, attribute }| {
+            if id.is_some_and(|id| !mirror.covered.contains(id)) {
+                let error = unique::taken(AttrId(attribute), target.view()?.schema());
+                target.reject(Problem { line, dn: add.dn, error })?;
+            }
+            Ok(false)
+        })?;
+        Ok(mirror)
+    }
+
+    /// Returns what the survey has found.
+    pub fn tally(&self) -> Tally {
+        self.tally
+    }
+
+    fn count(&mut self, difference: Difference<'_>, target: &dyn Target) {
+        match difference {
+            Difference::Add(_) => self.tally.added += 1,
+            Difference::Replace(_) => self.tally.replaced += 1,
+            Difference::Rename { .. } => self.tally.renamed += 1,
+            Difference::Delete(_) => self.tally.deleted += 1,
+        }
+        target.announce(difference);
+    }
+
+    fn pair_by_name(
+        &mut self,
+        mut input: Sorted,
+        unpaired: &mut Sorter,
+        rivals: &mut Replay,
+        target: &dyn Target,
+    ) -> Result<(), MirrorError> {
+        let mut ancestors: Vec<Vec<u8>> = Vec::new();
+        while let Some((key, record)) = input.next()? {
+            let (item, view) = (Item::read(record)?, target.view()?);
+            let (wanted, dn, line) = (Wanted::new(&view, &item.add)?, &item.add.dn, item.line);
+            target.advance();
+            self.input.push(key, &item)?;
+
+            let suffix_bytes = new_entry::naming_context(view.settings(), &wanted.name)?.norm.key().len();
+            ancestors.retain(|above| key.starts_with(above));
+            match ancestors.last().filter(|above| above.len() >= suffix_bytes) {
+                None => self.tops.push(key, &Item::named(dn, None))?,
+                Some(above) if wanted.name.norm.parent().is_some_and(|parent| parent.key() == *above) => {}
+                Some(_) => {
+                    let what = "the parent of the entry is not in the input, so it would be deleted; add it";
+                    target.reject(Problem { line, dn: dn.clone(), error: OpError::new(OpErrorKind::NoSuchObject, what) })?;
+                }
+            }
+            ancestors.push(key.to_vec());
+
+            for (id, attribute) in wanted.rivals(&view)? {
+                rivals.push(key, &Item { line, attribute: attribute.0, ..Item::named(dn, Some(id)) })?;
+            }
+            let given = uuid(&wanted.entry, view.schema());
+            let old = wanted.occupant.map(|id| stored::load_whole(view.store(), id)).transpose()?;
+            let old = old.filter(|old| given.is_none() || given == uuid(&old.entry, view.schema()));
+            let Some((id, old)) = wanted.occupant.zip(old) else {
+                let mut key = given.unwrap_or_default();
+                key.push(GIVEN);
+                unpaired.push(&key, &Item::named(dn, wanted.occupant).encode_to_vec())?;
+                continue;
+            };
+            self.staying.insert(id);
+            if old.parent != ROOT_ID && old.rdn != new_entry::stored_rdn(view.settings(), &wanted.name) {
+                self.renames.push(key, &id.to_be_bytes())?;
+                let from = dit::dn_text(view.store(), id)?.unwrap_or_default();
+                self.count(Difference::Rename { from: &from, to: dn }, target);
+            } else if wanted.equals(&old.entry, view.schema()) {
+                self.tally.unchanged += 1;
+            } else {
+                self.count(Difference::Replace(dn), target);
+            }
+        }
+        Ok(())
+    }
+
+    fn pair_by_uuid(&mut self, mut unpaired: Sorted, target: &dyn Target) -> Result<(), MirrorError> {
+        let mut rest = Replay::new(&self.space, ".rest")?;
+        let mut stored: Option<(Vec<u8>, u64, String)> = None;
+        while let Some((key, record)) = unpaired.next()? {
+            let item = Item::read(record)?;
+            if let [uuid @ .., STORED] = key {
+                stored = item.id.map(|id| ([uuid, &[GIVEN]].concat(), id, item.add.dn));
+            } else if let Some((_, id, from)) = stored.take().filter(|(partner, ..)| partner == key) {
+                self.staying.insert(id);
+                self.renames.push(&Name::parse(&item.add.dn, target.view()?.schema())?.norm.key(), &id.to_be_bytes())?;
+                self.count(Difference::Rename { from: &from, to: &item.add.dn }, target);
+            } else {
+                rest.push(key, &item)?;
+            }
+        }
+        rest.retain(|_, item| {
+            match item.id.filter(|occupant| !self.staying.contains(*occupant)) {
+                Some(occupant) => {
+                    self.staying.insert(occupant);
+                    self.count(Difference::Replace(&item.add.dn), target);
+                }
+                None => self.count(Difference::Add(&item.add.dn), target),
+            }
+            Ok(false)
+        })
+    }
+}
+
+/// Visits the id and the DN of every stored entry at or below `tops`, parents first.
+pub(super) fn each_below(
+    tops: &mut Replay,
+    target: &dyn Target,
+    mut visit: impl FnMut(&ReadView, u64, &str) -> Result<(), MirrorError>,
+) -> Result<(), MirrorError> {
+    tops.retain(|_, top| {
+        let view = target.view()?;
+        if find_dn(&view, &top.add.dn)?.is_none() {
+            return Ok(true);
+        }
+        let (mut walk, mut visited) = (Walk::new(view.clone(), &top.add.dn)?, Ok(()));
+        while visited.is_ok() && walk.step(&mut |dn, entry| visited = visit(&view, entry.id, dn))? {}
+        visited.map(|()| true)
+    })
+}

@@ -1,0 +1,70 @@
+//! What a mirror needs from its caller, and what it reports.
+
+use crate::command::Operation;
+use crate::error::{DirectoryError, OpError};
+use crate::state::view::ReadView;
+use crate::whole::bulk::Problem;
+use bindery_store::StoreError;
+
+/// The directory that is made equal to the input, and the user who watches.
+pub trait Target {
+    /// Returns the latest version, or fails if the load has been cancelled.
+    fn view(&self) -> Result<ReadView, MirrorError>;
+    /// Applies an operation as the administrator, and waits until references have followed it.
+    fn write(&self, operation: Operation) -> Result<Result<(), Refusal>, MirrorError>;
+    /// Reports an entry that cannot be loaded.
+    fn reject(&self, problem: Problem) -> Result<(), MirrorError>;
+    /// Reports a difference that the survey has found.
+    fn announce(&self, difference: Difference<'_>);
+    /// Reports that one more entry of the input has been dealt with.
+    fn advance(&self);
+}
+
+/// The reason why an operation changed nothing.
+pub struct Refusal {
+    pub error: OpError,
+    /// The position of the refused entry in a block.
+    pub entry: Option<u32>,
+}
+
+/// What has to happen to one entry.
+#[derive(Debug, Clone, Copy)]
+pub enum Difference<'a> {
+    Add(&'a str),
+    Replace(&'a str),
+    Rename { from: &'a str, to: &'a str },
+    Delete(&'a str),
+}
+
+/// The numbers of entries that a survey has found.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Tally {
+    /// The entries that the covered subtrees have now.
+    pub covered: u64,
+    pub unchanged: u64,
+    pub added: u64,
+    pub replaced: u64,
+    pub renamed: u64,
+    pub deleted: u64,
+}
+
+/// The reason why a mirror is incomplete.
+#[derive(Debug, thiserror::Error)]
+pub enum MirrorError {
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    /// An entry that was valid no longer is, because the schema or the settings have changed.
+    #[error(transparent)]
+    Invalid(#[from] OpError),
+    #[error("{dn}: {}", .error.diagnostic)]
+    Refused { dn: String, error: OpError },
+    /// The [`Target`] gave up.
+    #[error("{0}")]
+    Stopped(String),
+}
+
+impl From<StoreError> for MirrorError {
+    fn from(error: StoreError) -> MirrorError {
+        MirrorError::Directory(error.into())
+    }
+}

@@ -1,0 +1,92 @@
+//! Compares one entry of the input with the directory.
+
+use super::target::MirrorError;
+use crate::change::new_entry::{self, Origin, Spelled};
+use crate::change::operational::Operational;
+use crate::change::password::ACCOUNT_ATTRIBUTES;
+use crate::command::Add;
+use crate::error::DirectoryError;
+use crate::state::view::ReadView;
+use crate::tree::dit::{self, Resolved};
+use crate::tree::name::Name;
+use crate::tree::stored;
+use bindery_model::dn::NormDn;
+use bindery_model::entry::Entry;
+use bindery_model::schema::{AttrId, Schema};
+use std::collections::BTreeSet;
+
+/// Every stored entry has these, so their absence from the input is no difference.
+const GENERATED: [&str; 6] =
+    ["entryUUID", "entryCSN", "creatorsName", "createTimestamp", "modifiersName", "modifyTimestamp"];
+
+/// An entry of the input, as it would be stored.
+pub(super) struct Wanted {
+    pub name: Name,
+    pub entry: Entry,
+    /// The entry that has this name now.
+    pub occupant: Option<u64>,
+    is_dumped: bool,
+}
+
+impl Wanted {
+    pub(super) fn new(view: &ReadView, add: &Add) -> Result<Wanted, MirrorError> {
+        let schema = view.schema();
+        let (name, operational) = (Name::parse(&add.dn, schema)?, Operational::find(schema));
+        let given = new_entry::given(add.clone());
+        let entry = new_entry::checked(Origin::Load, schema, &operational, &mut Spelled::default(), &name, given)?;
+        Ok(Wanted { occupant: find(view, &name.norm)?, is_dumped: operational.is_dumped(&entry), name, entry })
+    }
+
+    /// Returns whether replacing `stored` with this entry would change none of its values.
+    pub(super) fn equals(&self, stored: &Entry, schema: &Schema) -> bool {
+        let same = |left: &[Vec<u8>], right: &[Vec<u8>]| {
+            left == right || left.iter().collect::<BTreeSet<_>>() == right.iter().collect::<BTreeSet<_>>()
+        };
+        let survives = |id| {
+            let name = schema.attribute_by_id(id).map_or("", |attribute| attribute.name());
+            GENERATED.contains(&name) || (!self.is_dumped && ACCOUNT_ATTRIBUTES.contains(&name))
+        };
+        let (mut new, mut old) = (self.entry.attributes.iter(), stored.attributes.iter());
+        new.all(|new| stored.get(&new.description).is_some_and(|old| same(&new.values, &old.values)))
+            && old.all(|old| self.entry.get(&old.description).is_some() || survives(old.description.id))
+    }
+
+    /// Returns the other entries that hold one of this entry's unique values, with the attribute.
+    pub(super) fn rivals(&self, view: &ReadView) -> Result<BTreeSet<(u64, AttrId)>, MirrorError> {
+        let mut holders = Vec::new();
+        view.config.unique.each_key(&self.name.norm, &self.entry, view.schema(), view.indexes(), |at, attribute, key| {
+            holders.push((view.unique_holder(at, attribute, key), attribute));
+        })?;
+        let mut rivals = BTreeSet::new();
+        for (holder, attribute) in holders {
+            rivals.extend(holder?.filter(|id| Some(*id) != self.occupant).map(|id| (id, attribute)));
+        }
+        Ok(rivals)
+    }
+}
+
+pub(super) fn find(view: &ReadView, name: &NormDn) -> Result<Option<u64>, DirectoryError> {
+    Ok(match dit::resolve(view.store(), view.settings().naming_contexts(), name)? {
+        Resolved::Found { id } => Some(id),
+        Resolved::Root | Resolved::Missing { .. } => None,
+    })
+}
+
+pub(super) fn find_dn(view: &ReadView, dn: &str) -> Result<Option<u64>, MirrorError> {
+    Ok(find(view, &Name::parse(dn, view.schema())?.norm)?)
+}
+
+pub(super) fn uuid(entry: &Entry, schema: &Schema) -> Option<Vec<u8>> {
+    entry.plain_values(schema.attribute_id(b"entryUUID")?).first().map(|uuid| uuid.to_ascii_lowercase())
+}
+
+impl ReadView {
+    /// Returns the `userPassword` values of the entry `dn`, or none if there is no such entry.
+    pub fn password_hashes_at(&self, dn: &str) -> Result<Vec<Vec<u8>>, DirectoryError> {
+        let Ok(name) = Name::parse(dn, self.schema()) else { return Ok(Vec::new()) };
+        Ok(match find(self, &name.norm)?.zip(self.schema().attribute_id(b"userPassword")) {
+            Some((id, password)) => stored::load(self.store(), id)?.entry.plain_values(password).to_vec(),
+            None => Vec::new(),
+        })
+    }
+}
