@@ -80,7 +80,7 @@ impl Incoming {
             unique: UniqueValues::new(view, || sorter(sort_space, ".unique")),
             entries: Spool::new(sort_space.files.clone(), sort_space.path(".entries"))?,
             sort_space: sort_space.clone(),
-kept: None,
+            kept: None,
             key: Vec::new(),
             value: Vec::new(),
         })
@@ -102,7 +102,7 @@ kept: None,
     pub fn add(&mut self, line: u64, ordinal: u64, add: Add) -> Result<Option<Problem>, DirectoryError> {
         let dn = add.dn.clone();
         let mut record = line.to_be_bytes().to_vec();
-if add.encoded_len() > ENTRY_BYTES_MAX {
+        if add.encoded_len() > ENTRY_BYTES_MAX {
             let what = format!(
                 "the entry does not fit into one change of {} MiB; leave out some of its values, and add those with ldapmodify",
                 COMMAND_BYTES_MAX >> 20
@@ -115,9 +115,11 @@ if add.encoded_len() > ENTRY_BYTES_MAX {
             Err(error) => return Ok(Some(Problem { line, dn, error })),
         };
         if let Some(unique) = &mut self.unique {
-let view = self.kept.as_ref().map(|newest| newest());
-let kept = view.map(|view| dit::resolve(view.store(), view.settings().naming_contexts(), &name));
-if !matches!(kept.transpose()?, Some(Resolved::Found { .. })) {             unique.add(ordinal, &name, &entry)?; }
+            let view = self.kept.as_ref().map(|newest| newest());
+            let kept = view.map(|view| dit::resolve(view.store(), view.settings().naming_contexts(), &name));
+            if !matches!(kept.transpose()?, Some(Resolved::Found { .. })) {
+                unique.add(ordinal, &name, &entry)?;
+            }
         }
         self.names.push(&self.key, &self.value)?;
         self.entries.push(&ordinal.to_be_bytes(), &record)?;
@@ -280,7 +282,7 @@ impl Path {
         if refused {
             let what = "the entry exists already; use --existing skip to keep it, --existing replace to overwrite it, \
                         or --mirror to also delete what the input lacks";
-return Err(OpError::new(OpErrorKind::EntryAlreadyExists, what).into());
+            return Err(OpError::new(OpErrorKind::EntryAlreadyExists, what).into());
         }
         match double {
             Some(error) if self.mode == ExistingMode::Replace => Err(error.into()),

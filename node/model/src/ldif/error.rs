@@ -45,6 +45,10 @@ pub enum LdifErrorKind {
     RecordTooLarge { limit: usize },
     #[error("the line begins with a space, but there is no previous line to continue")]
     StrayContinuation,
+    #[error("the line begins with a tab; remove it, or use one space to continue the previous line")]
+    LeadingTab,
+    #[error("the search that wrote this file ended with {0:?}, so entries may be missing; export them again")]
+    FailedSearch(String),
     #[error("no colon in the line {0:?}")]
     MissingColon(String),
     #[error("the attribute type before the colon is empty")]
@@ -53,11 +57,13 @@ pub enum LdifErrorKind {
     InvalidDescription(String),
     #[error("the record begins with {0:?}, not with \"dn:\"")]
     MissingDn(String),
-    #[error("the DN is not UTF-8")]
+    #[error("the DN is not UTF-8; convert the file, for example with \"iconv -f windows-1252 -t utf-8\"")]
     DnNotUtf8,
     #[error("invalid base64: {0}")]
     InvalidBase64(String),
-    #[error("a value from a URL (\":<\") is not accepted; put the value itself into the file")]
+    #[error(
+        "a value from a URL (\":<\") is not accepted, except for file:///PATH in \"bindery load\"; put the value itself into the file"
+    )]
     UrlRefused,
     #[error("LDIF version {0:?} is not supported; use version 1")]
     UnknownVersion(String),

@@ -296,6 +296,7 @@ fn split(number: u64, LineText { bytes, text }: LineText<'_>) -> Result<Line<'_>
 /// Builds the error for a line that does not start with a description and a colon.
 fn malformed_line(number: u64, text: &[u8]) -> LdifError {
     let kind = match text.iter().position(|byte| *byte == b':') {
+        _ if text.starts_with(b"\t") => LdifErrorKind::LeadingTab,
         None => LdifErrorKind::MissingColon(quoted(text)),
         Some(0) => LdifErrorKind::EmptyAttributeType,
         Some(colon) => LdifErrorKind::InvalidDescription(quoted(&text[..colon])),
@@ -336,8 +337,8 @@ fn value(number: u64, spec: &[u8]) -> Result<Cow<'_, [u8]>, LdifError> {
         [b':', encoded @ ..] => decode_base64(number, encoded).map(Cow::Owned),
         [b'<', ..] => Err(LdifError::new(number, LdifErrorKind::UrlRefused)),
         _ => {
-            // FILL consists of spaces only. A tab belongs to the value.
-            let start = spec.iter().position(|byte| *byte != b' ').unwrap_or(spec.len());
+            // RFC 2849 allows only spaces here, but OpenLDAP skips tabs too.
+            let start = spec.iter().position(|byte| !matches!(byte, b' ' | b'\t')).unwrap_or(spec.len());
             Ok(Cow::Borrowed(&spec[start..]))
         }
     }

@@ -16,7 +16,8 @@ pub struct Reader<R> {
     /// Physical lines read so far.
     line: u64,
     record: RawRecord,
-    at_start: bool,
+    /// The first line of the next record, if it had to be read to find the end of the last one.
+    carried: Vec<u8>,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -27,7 +28,7 @@ impl<R: BufRead> Reader<R> {
 
     /// Creates a reader with a custom limit per record. Comments and line endings count too.
     pub fn with_max_record_bytes(input: R, max_record_bytes: usize) -> Self {
-        Self { input, max_record_bytes, line: 0, record: RawRecord::default(), at_start: true }
+        Self { input, max_record_bytes, line: 0, record: RawRecord::default(), carried: Vec::new() }
     }
 
     /// Returns the next record, or `None` at the end of the input. After a non-fatal error, the
@@ -43,19 +44,16 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Reads the next record into `record`, or returns false at the end of the input. Skips
-    /// records that contain only comments or a version line.
+    /// records that contain only comments, a version line or the result of a search.
     ///
     /// # Errors
-    /// `Io`, `RecordTooLarge`, `UnknownVersion`.
+    /// `Io`, `RecordTooLarge`, `UnknownVersion`, `FailedSearch`.
     pub fn read_raw(&mut self, record: &mut RawRecord) -> Result<bool, LdifError> {
-        if self.at_start {
-            self.at_start = false;
-            self.skip_byte_order_mark()?;
-        }
         loop {
             record.clear();
             let more = self.read_lines(record)?;
             self.take_version(record)?;
+            drop_search_result(record)?;
             if !record.lines.is_empty() || record.stray_continuation.is_some() {
                 return Ok(true);
             }
@@ -81,7 +79,7 @@ impl<R: BufRead> Reader<R> {
                     self.line = line;
                     return true;
                 }
-                [b' ' | b'#', ..] | [.., b'\r'] => break,
+                [b' ' | b'\t' | b'#', ..] | [.., b'\r'] => break,
                 _ => record.lines.push(LogicalLine { start, line }),
             }
             start = end + 1;
@@ -92,8 +90,11 @@ impl<R: BufRead> Reader<R> {
 
     /// Reads up to and including a blank line. Returns false at the end of the input.
     fn read_lines(&mut self, record: &mut RawRecord) -> Result<bool, LdifError> {
-        if self.read_buffered_record(record) {
-            return Ok(true);
+        if self.carried.is_empty() {
+            self.skip_byte_order_mark()?;
+            if self.read_buffered_record(record) {
+                return Ok(true);
+            }
         }
         // The kind of line that a continuation line would extend.
         enum Previous {
@@ -103,8 +104,22 @@ impl<R: BufRead> Reader<R> {
         }
         let mut previous = Previous::Nothing;
         let mut budget = self.max_record_bytes;
+        if !self.carried.is_empty() {
+            budget = budget.saturating_sub(self.carried.len());
+            record.lines.push(LogicalLine { start: 0, line: self.line });
+            record.text.append(&mut self.carried);
+            record.text.push(b'\n');
+            previous = Previous::Line;
+        }
+        // A line of white space looks blank, but formally continues a value. What follows decides.
+        // This is the length of the text before such lines.
+        let mut gap = None;
         loop {
-            let Some(first) = self.peek()? else { return Ok(false) };
+            let Some(first) = self.peek()? else {
+                end_at(record, gap);
+                return Ok(false);
+            };
+            let length = record.text.len();
             let continues = first == b' ';
             if continues {
                 if matches!(previous, Previous::Line) {
@@ -116,24 +131,38 @@ impl<R: BufRead> Reader<R> {
             }
             let start = record.text.len();
             self.read_line(&mut record.text, &mut budget)?;
+            let is_white = record.text[start..].iter().all(u8::is_ascii_whitespace);
+            if is_white && (continues || first == b'\t') {
+                gap.get_or_insert(length);
+            } else if continues && matches!(previous, Previous::Line) {
+                gap = None;
+            }
             if continues {
                 match previous {
                     Previous::Line => record.text.push(b'\n'),
                     Previous::Comment => record.text.truncate(start),
                     Previous::Nothing => {
                         // Tolerate a line of only spaces between records.
-                        if record.text[start..].iter().any(|byte| *byte != b' ') {
+                        if !is_white {
                             record.stray_continuation.get_or_insert(self.line);
                         }
                         record.text.truncate(start);
                     }
                 }
+            } else if is_white && first == b'\t' {
+                record.text.truncate(start);
             } else if record.text.len() == start {
+                end_at(record, gap);
                 return Ok(true);
             } else if first == b'#' {
                 record.text.truncate(start);
                 previous = Previous::Comment;
+            } else if gap.is_some() && !record.is_empty() && after(&record.text[start..], b"dn:").is_some() {
+                self.carried = record.text.split_off(start);
+                end_at(record, gap);
+                return Ok(true);
             } else {
+                gap = None;
                 record.lines.push(LogicalLine { start, line: self.line });
                 record.text.push(b'\n');
                 previous = Previous::Line;
@@ -208,7 +237,7 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// Skips the U+FEFF that Windows editors put at the start of a file.
+    /// Skips the U+FEFF that Windows editors put at the start of a file. Files may be joined.
     fn skip_byte_order_mark(&mut self) -> Result<(), LdifError> {
         const MARK: &[u8] = "\u{FEFF}".as_bytes();
         if self.peek()? != Some(MARK[0]) {
@@ -227,7 +256,7 @@ impl<R: BufRead> Reader<R> {
     /// files can be concatenated.
     fn take_version(&self, record: &mut RawRecord) -> Result<(), LdifError> {
         let Some(LogicalLine { line, .. }) = record.lines.first().copied() else { return Ok(()) };
-        let Some(version) = record.text[record.range(0)].strip_prefix(b"version:") else { return Ok(()) };
+        let Some(version) = after(&record.text[record.range(0)], b"version:") else { return Ok(()) };
         if version.trim_ascii() != b"1" {
             let version = String::from_utf8_lossy(&version[..version.len().min(40)]).trim().to_owned();
             return Err(LdifError::new(line, LdifErrorKind::UnknownVersion(version)));
@@ -239,4 +268,42 @@ impl<R: BufRead> Reader<R> {
     fn io(&self, error: std::io::Error) -> LdifError {
         LdifError::new(self.line, error.into())
     }
+}
+
+/// Returns the rest of `line` if it starts with `keyword`, ignoring case.
+fn after<'a>(line: &'a [u8], keyword: &[u8]) -> Option<&'a [u8]> {
+    line.split_at_checked(keyword.len()).filter(|(start, _)| start.eq_ignore_ascii_case(keyword)).map(|(_, rest)| rest)
+}
+
+/// Removes the white space that was appended to the last line since the text had `length` bytes.
+fn end_at(record: &mut RawRecord, length: Option<usize>) {
+    if let Some(length @ 1..) = length {
+        record.text.truncate(length - 1);
+        record.text.push(b'\n');
+    }
+}
+
+/// Empties a record that ldapsearch prints for a reference or a result, unless the search failed.
+fn drop_search_result(record: &mut RawRecord) -> Result<(), LdifError> {
+    if record.is_empty() {
+        return Ok(());
+    }
+    let first = &record.text[record.range(0)];
+    if !(first.starts_with(b"search:") || first.starts_with(b"ref:")) {
+        return Ok(());
+    }
+    for (line, text) in record.lines() {
+        let mut parts = text.bytes.splitn(2, |byte| *byte == b':');
+        match (parts.next().unwrap_or_default(), parts.next().unwrap_or_default().trim_ascii()) {
+            (b"result", result) if !result.starts_with(b"0") => {
+                let result = String::from_utf8_lossy(&result[..result.len().min(80)]).into_owned();
+                return Err(LdifError::new(line, LdifErrorKind::FailedSearch(result)));
+            }
+            (b"search" | b"ref" | b"result" | b"text" | b"control" | b"pagedresults" | b"sortResult", _) => {}
+            // This is part of an entry. The parser reports the missing DN.
+            _ => return Ok(()),
+        }
+    }
+    record.lines.clear();
+    Ok(())
 }

@@ -50,7 +50,7 @@ fn t41_lexical_rules() {
     assert_eq!(found.len(), 2);
     assert_eq!(found[0].0, "cn=a,dc=example,dc=com");
     let l: Vec<_> = found[0].1.iter().filter(|(name, _)| name == "l").map(|(_, value)| value.clone()).collect();
-    assert_eq!(l, [&b"v"[..], b"\tv", b"hello", b"hello", b""]);
+    assert_eq!(l, [&b"v"[..], b"v", b"hello", b"hello", b""]);
     assert_eq!(found[0].1.last().unwrap().1, "Zürich".as_bytes());
     assert_eq!(found[1], ("cn=b,dc=example,dc=com".into(), vec![("cn".into(), b"b".to_vec())]));
 }
@@ -150,6 +150,15 @@ fn byte_order_mark_and_white_space_lines() {
     assert!(entries(b"").is_empty());
     assert!(entries(b"version: 1\n\n# only comments\n").is_empty());
     assert!(matches!(error(b"version: 2\ndn: cn=a\ncn: a\n").kind, LdifErrorKind::UnknownVersion(_)));
+}
+
+#[test]
+fn a_line_of_white_space_separates_records_but_can_also_be_part_of_a_value() {
+    let clean = entries(b"dn: cn=a\ncn: a b\n\ndn: cn=b\ncn: b\n");
+    for gap in [" \n", "   \r\n", "\t\n", "  \n\n", "  \n \t\n# b\n"] {
+        let text = format!("dn: cn=a\ncn: a\n  \n b\n{gap}DN: cn=\n b\ncn: b\n{gap}");
+        assert_eq!(entries(text.as_bytes()), clean, "{gap:?}");
+    }
 }
 
 #[test]

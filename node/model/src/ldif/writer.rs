@@ -94,9 +94,9 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Returns whether the value is a `SAFE-STRING` without a trailing space (RFC 2849, note 8).
+/// Returns whether the value is a `SAFE-STRING` (RFC 2849) without white space at its ends.
 fn is_safe_string(value: &[u8]) -> bool {
-    let safe_start = value.first().is_none_or(|byte| !matches!(byte, b' ' | b':' | b'<'));
-    let safe_end = value.last() != Some(&b' ');
+    let safe_start = value.first().is_none_or(|byte| !matches!(byte, b' ' | b'\t' | 0x0b | 0x0c | b':' | b'<'));
+    let safe_end = !matches!(value.last(), Some(b' ' | b'\t'));
     safe_start && safe_end && value.iter().all(|byte| !matches!(byte, 0 | b'\n' | b'\r' | 0x80..))
 }

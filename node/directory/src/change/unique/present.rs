@@ -59,7 +59,12 @@ impl ReadView {
     }
 
     /// Returns the entry that holds `key` in the domain at position `at`.
-    pub(crate) fn unique_holder(&self, at: usize, attribute: AttrId, key: &[u8]) -> Result<Option<u64>, DirectoryError> {
+    pub(crate) fn unique_holder(
+        &self,
+        at: usize,
+        attribute: AttrId,
+        key: &[u8],
+    ) -> Result<Option<u64>, DirectoryError> {
         // The setting may have changed since the caller obtained `at`. Apply checks again anyway.
         let domain = self.config.unique.domains.get(at).filter(|domain| domain.attributes.contains(&attribute));
         let Some(domain) = domain else { return Ok(None) };

@@ -8,8 +8,8 @@
 
 use super::replay::{Item, Replay, sorter};
 use super::survey::{Mirror, each_below};
-use super::wanted::{Wanted, find_dn};
 use super::target::{MirrorError, Refusal, Target};
+use super::wanted::{Wanted, find_dn};
 use crate::change::validate::has_value;
 use crate::command::{
     Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ENTRIES_MAX, ExistingMode, Modify, ModifyDn, Operation,
@@ -77,7 +77,9 @@ fn delete(
     let mut reversed = reversed.finish()?;
     while let Some((_, dn)) = reversed.next()? {
         let dn = String::from_utf8_lossy(dn).into_owned();
-        if let Err(Refusal { error, .. }) = target.write(Operation::Delete(Delete { dn: dn.clone(), subtree: false }))? {
+        if let Err(Refusal { error, .. }) =
+            target.write(Operation::Delete(Delete { dn: dn.clone(), subtree: false }))?
+        {
             match error.kind {
                 OpErrorKind::NoSuchObject => {}
                 OpErrorKind::NotAllowedOnNonLeaf if spare_parents => {}
@@ -173,7 +175,9 @@ fn put_contested(input: &mut Replay, covered: &Ordinals, block: &mut Block<'_>) 
 fn release(rival: u64, unique: AttrId, wanted: &Wanted, target: &dyn Target) -> Result<(), MirrorError> {
     let view = target.view()?;
     let schema = view.schema();
-    let Some((dn, kind)) = dit::dn_text(view.store(), rival)?.zip(schema.attribute_by_id(unique)) else { return Ok(()) };
+    let Some((dn, kind)) = dit::dn_text(view.store(), rival)?.zip(schema.attribute_by_id(unique)) else {
+        return Ok(());
+    };
     // Subtypes and options share the attribute's values.
     let mut claimed: Entry = Entry::new();
     for value in schema.subtypes(unique).iter().flat_map(|id| wanted.entry.values_of(*id)) {
@@ -192,7 +196,9 @@ fn release(rival: u64, unique: AttrId, wanted: &Wanted, target: &dyn Target) -> 
         };
         let mut modify = Modify { dn: dn.clone(), changes: vec![step(ChangeKind::Delete, attribute.values)] };
         if !attempt(Operation::Modify(modify.clone()), target)? {
-            modify.changes.push(step(ChangeKind::Add, vec![STAND_IN_BASE.saturating_add(rival).to_string().into_bytes()]));
+            modify
+                .changes
+                .push(step(ChangeKind::Add, vec![STAND_IN_BASE.saturating_add(rival).to_string().into_bytes()]));
             attempt(Operation::Modify(modify), target)?;
         }
     }
@@ -225,8 +231,9 @@ impl Block<'_> {
         self.bytes = 0;
         let names: Vec<String> = self.entries.iter().map(|add| add.dn.clone()).collect();
         let block = AddBlock { entries: std::mem::take(&mut self.entries), mode: ExistingMode::Replace as i32 };
-        self.target.write(Operation::AddBlock(block))?.map_err(|Refusal { error, entry }| {
-            MirrorError::Refused { dn: names.get(entry.unwrap_or(0) as usize).cloned().unwrap_or_default(), error }
+        self.target.write(Operation::AddBlock(block))?.map_err(|Refusal { error, entry }| MirrorError::Refused {
+            dn: names.get(entry.unwrap_or(0) as usize).cloned().unwrap_or_default(),
+            error,
         })
     }
 }

@@ -4,8 +4,8 @@
 //! by UUID, which finds the renames, and then by name alone.
 
 use super::replay::{Item, Replay, sorter};
-use super::wanted::{Wanted, find_dn, uuid};
 use super::target::{Difference, MirrorError, Tally, Target};
+use super::wanted::{Wanted, find_dn, uuid};
 use crate::change::{new_entry, unique};
 use crate::error::{OpError, OpErrorKind};
 use crate::search::walk::Walk;
@@ -130,7 +130,11 @@ impl Mirror {
                 Some(above) if wanted.name.norm.parent().is_some_and(|parent| parent.key() == *above) => {}
                 Some(_) => {
                     let what = "the parent of the entry is not in the input, so it would be deleted; add it";
-                    target.reject(Problem { line, dn: dn.clone(), error: OpError::new(OpErrorKind::NoSuchObject, what) })?;
+                    target.reject(Problem {
+                        line,
+                        dn: dn.clone(),
+                        error: OpError::new(OpErrorKind::NoSuchObject, what),
+                    })?;
                 }
             }
             ancestors.push(key.to_vec());
@@ -170,7 +174,8 @@ impl Mirror {
                 stored = item.id.map(|id| ([uuid, &[GIVEN]].concat(), id, item.add.dn));
             } else if let Some((_, id, from)) = stored.take().filter(|(partner, ..)| partner == key) {
                 self.staying.insert(id);
-                self.renames.push(&Name::parse(&item.add.dn, target.view()?.schema())?.norm.key(), &id.to_be_bytes())?;
+                self.renames
+                    .push(&Name::parse(&item.add.dn, target.view()?.schema())?.norm.key(), &id.to_be_bytes())?;
                 self.count(Difference::Rename { from: &from, to: &item.add.dn }, target);
             } else {
                 rest.push(key, &item)?;

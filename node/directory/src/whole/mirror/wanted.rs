@@ -54,9 +54,15 @@ impl Wanted {
     /// Returns the other entries that hold one of this entry's unique values, with the attribute.
     pub(super) fn rivals(&self, view: &ReadView) -> Result<BTreeSet<(u64, AttrId)>, MirrorError> {
         let mut holders = Vec::new();
-        view.config.unique.each_key(&self.name.norm, &self.entry, view.schema(), view.indexes(), |at, attribute, key| {
-            holders.push((view.unique_holder(at, attribute, key), attribute));
-        })?;
+        view.config.unique.each_key(
+            &self.name.norm,
+            &self.entry,
+            view.schema(),
+            view.indexes(),
+            |at, attribute, key| {
+                holders.push((view.unique_holder(at, attribute, key), attribute));
+            },
+        )?;
         let mut rivals = BTreeSet::new();
         for (holder, attribute) in holders {
             rivals.extend(holder?.filter(|id| Some(*id) != self.occupant).map(|id| (id, attribute)));
