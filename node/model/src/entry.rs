@@ -67,6 +67,20 @@ impl AttributeDescription {
     }
 }
 
+/// Returns whether `present` has all options of `wanted`. The range `lang-en-` stands for `lang-en`
+/// and its subtags (RFC 3866 3).
+pub fn covers_options<'o>(wanted: &[String], present: impl Iterator<Item = &'o str> + Clone) -> bool {
+    wanted.iter().all(|wanted| present.clone().any(|option| covers_option(wanted, option)))
+}
+
+/// Returns whether `option` is `wanted`, or is in the range `wanted`.
+pub fn covers_option(wanted: &str, option: &str) -> bool {
+    match wanted.strip_suffix('-') {
+        Some(bare) => option == bare || option.starts_with(wanted),
+        None => option == wanted,
+    }
+}
+
 /// This option only selects a transfer encoding (RFC 4522, 3), so `userCertificate` and
 /// `userCertificate;binary` are the same attribute.
 const BINARY: &[u8] = b"binary";

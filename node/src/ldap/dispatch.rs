@@ -11,6 +11,7 @@ use bindery_wire::oid::extended::START_TLS;
 use bindery_wire::request::Request;
 use bindery_wire::tag::ResponseTag;
 
+use super::advice;
 use super::connection::Connection;
 use super::controls::RequestControls;
 use super::op;
@@ -117,6 +118,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
             return Step::Answered;
         }
     };
+    let answer = advice::for_request(connection, &message.request, answer);
     conclude(connection, id, tag, &controls, &answer, || activity::describe(&message.request));
     Step::Answered
 }
@@ -127,6 +129,7 @@ pub struct PreparedWrite {
     tag: ResponseTag,
     controls: RequestControls,
     command: Result<Command, Answer>,
+    dn: Vec<u8>,
     /// The text for the access log, if that is on.
     what: Option<String>,
 }
@@ -141,7 +144,8 @@ impl PreparedWrite {
     ) -> Step {
         let what =
             connection.server.activity.logs(Operation::answered_by(tag)).then(|| activity::describe(&message.request));
-        Step::Write(Box::new(PreparedWrite { id: message.id, tag, controls, command, what }))
+        let dn = advice::target(&message.request).to_vec();
+        Step::Write(Box::new(PreparedWrite { id: message.id, tag, controls, command, dn, what }))
     }
 
     /// Replicates the command and appends the response.
@@ -150,6 +154,7 @@ impl PreparedWrite {
             Ok(command) => op::write::answer_write(connection, command, &self.controls).await,
             Err(answer) => answer,
         };
+        let answer = advice::for_target(connection, &self.dn, answer);
         conclude(connection, self.id, self.tag, &self.controls, &answer, || self.what.unwrap_or_default());
     }
 }

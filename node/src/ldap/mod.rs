@@ -6,12 +6,13 @@
 //! * `session` reads whole messages from the socket and writes the responses.
 //! * `dispatch` decodes a message, and checks it with `link` and `controls`.
 //! * `op` runs the operation. It uses `convert` for filters and `accounts` for password policies.
-//! * `respond` chooses the result code and encodes the response.
+//! * `respond` chooses the result code and encodes the response. `advice` completes refusals.
 //!
 //! `connection` holds the state of one client, and `server` the state that all clients share.
 //! `idle`, `lane`, `large` and `unsent` ration connections, processor time and memory.
 
 mod accounts;
+mod advice;
 mod connection;
 mod controls;
 mod convert;

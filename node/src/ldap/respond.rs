@@ -3,7 +3,7 @@
 
 use bindery_directory::command::BindVerdict;
 use bindery_directory::password_policy::{BrokenRule, PasswordRefusal};
-use bindery_directory::{DirectoryError, OpError, OpErrorKind};
+use bindery_directory::{DirectoryError, OpError, OpErrorKind, ReadView};
 use bindery_raft::{BarrierError, ProposeError};
 use bindery_wire::Control;
 use bindery_wire::control::password_policy::{self, PasswordPolicyError, PasswordPolicyResponse, PasswordWarning};
@@ -54,6 +54,18 @@ impl Answer {
     /// the shadow attributes.
     pub fn governed(self, governed: bool) -> Answer {
         Answer { governed, ..self }
+    }
+
+    /// Puts `advice` before the cause, since some clients shorten the message.
+    pub fn advising(self, advice: &str) -> Answer {
+        let diagnostic =
+            if self.diagnostic.is_empty() { advice.to_owned() } else { format!("{advice} ({})", self.diagnostic) };
+        Answer { diagnostic, ..self }
+    }
+
+    /// Spells the matched DN like the DNs of entries.
+    pub fn spelled(self, view: &ReadView) -> Answer {
+        Answer { matched_dn: view.spelled(&self.matched_dn).into_owned(), ..self }
     }
 
     pub fn code(&self) -> ResultCode {

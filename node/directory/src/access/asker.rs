@@ -13,6 +13,7 @@ use crate::tree::full_entry;
 use crate::tree::naming_context::NamingContext;
 use crate::tree::records::Records;
 use bindery_model::dn::{Dn, NormDn};
+use bindery_model::entry::AttributeDescription;
 use bindery_model::filter::{Assertion, EntryValues, Filter, ResolvedFilter, Tri};
 use bindery_model::schema::{AttrId, Schema};
 use regex::Captures;
@@ -138,7 +139,11 @@ impl<'a, R: Records> Asker<'a, R> {
 
     /// Returns the text of the rule that decides access to `attribute` of entry `id`, or to the
     /// entry itself if `attribute` is `None`.
-    pub(crate) fn deciding(&self, id: u64, attribute: Option<AttrId>) -> Result<Option<String>, DirectoryError> {
+    pub(crate) fn deciding(
+        &self,
+        id: u64,
+        attribute: Option<&AttributeDescription>,
+    ) -> Result<Option<String>, DirectoryError> {
         self.with_stored(id, |subject| {
             self.looked_up(subject, |applies, who| self.rules.deciding(attribute, &applies, &who).map(str::to_owned))
         })
@@ -307,6 +312,9 @@ impl<'a, R: Records> Asker<'a, R> {
         if *self.identity == Identity::Admin {
             return true;
         }
+        if self.rules.tagged.contains(&attribute) {
+            return false;
+        }
         if let Some(plain) = &self.rules.plain {
             let search = |table: &Table| table.rights(attribute).has(Rights::SEARCH);
             return if self.is_bound() { search(&plain.other) && search(&plain.own) } else { search(&plain.anonymous) };
@@ -364,6 +372,6 @@ impl<R: Records> Visibility for Asker<'_, R> {
     fn may_search(&self, id: u64, attributes: &[AttrId]) -> Result<bool, DirectoryError> {
         let rights = self.on_id(id)?;
         Ok(rights.entry.has(Rights::READ)
-            && attributes.iter().all(|attribute| rights.rights(*attribute).has(Rights::SEARCH)))
+            && attributes.iter().all(|attribute| rights.variants(*attribute).all(|own| own.has(Rights::SEARCH))))
     }
 }

@@ -3,9 +3,11 @@
 use super::parse::ERRORS_MAX;
 use super::rights::{Grant, Rights};
 use super::rule::{Clause, Pattern, Rule, Style, Target, Then, Who};
+use super::tagged::{Effect, Tagged};
 use crate::groups::{GroupRules, Link};
 use crate::tree::well_known::{EXTENSIBLE_OBJECT, SUBSCHEMA_DN};
 use bindery_model::dn::{Dn, NormDn};
+use bindery_model::entry::{AttributeDescription, covers_options};
 use bindery_model::filter::{Filter, ResolvedFilter};
 use bindery_model::schema::{AttrId, Schema};
 use regex::{Regex, RegexBuilder};
@@ -25,14 +27,41 @@ pub struct Table {
     rest: Rights,
     /// Rights on the attributes that some rule mentions, sorted by id.
     special: Vec<(AttrId, Rights)>,
+    /// The attributes that some rule names with options.
+    tagged: Vec<Tagged>,
 }
 
 /// The table of the administrator, who bypasses the rules.
 pub(crate) static EVERYTHING: Table =
-    Table { entry: Rights::ALL, children: Rights::ALL, rest: Rights::ALL, special: Vec::new() };
+    Table { entry: Rights::ALL, children: Rights::ALL, rest: Rights::ALL, special: Vec::new(), tagged: Vec::new() };
 
 impl Table {
-    /// Returns the rights on an attribute.
+    /// Returns the rights on the attribute with this type and these options.
+    pub fn on(&self, description: &AttributeDescription) -> Rights {
+        self.with_options(description.id, &description.options)
+    }
+
+    /// See [`Self::on`].
+    pub(crate) fn with_options(&self, attribute: AttrId, options: &[String]) -> Rights {
+        self.tagged(attribute).map_or_else(|| self.rights(attribute), |tagged| tagged.rights(options))
+    }
+
+    /// Returns whether the rights on an attribute can depend on its options.
+    pub(crate) fn is_tagged(&self, attribute: AttrId) -> bool {
+        self.tagged(attribute).is_some()
+    }
+
+    /// Returns the rights on an attribute without options, and with each list that a rule names.
+    pub(crate) fn variants(&self, attribute: AttrId) -> impl Iterator<Item = Rights> {
+        let tagged = self.tagged(attribute).into_iter();
+        tagged.flat_map(|own| own.variants().map(move |options| own.rights(options))).chain([self.rights(attribute)])
+    }
+
+    fn tagged(&self, attribute: AttrId) -> Option<&Tagged> {
+        self.tagged.iter().find(|tagged| tagged.id == attribute)
+    }
+
+    /// Returns the rights on an attribute without options.
     pub fn rights(&self, attribute: AttrId) -> Rights {
         let at = self.special.binary_search_by_key(&attribute.0, |(id, _)| id.0);
         at.map_or(self.rest, |at| self.special[at].1)
@@ -41,7 +70,7 @@ impl Table {
     /// Returns whether the client may learn that the entry exists. Write access to one attribute,
     /// such as the client's own password, is enough.
     pub fn discloses_entry(&self) -> bool {
-        let mut attributes = self.special.iter().map(|(_, rights)| *rights).chain([self.rest]);
+        let mut attributes = self.special.iter().flat_map(|(id, _)| self.variants(*id)).chain([self.rest]);
         self.entry != Rights::NONE || attributes.any(|rights| rights.has_any(Rights::WRITE))
     }
 
@@ -52,6 +81,10 @@ impl Table {
         covers(self.entry, other.entry)
             && covers(self.rest, other.rest)
             && special.all(|(id, _)| covers(self.rights(*id), other.rights(*id)))
+            && self.tagged.iter().chain(&other.tagged).all(|own| {
+                own.variants()
+                    .all(|options| covers(self.with_options(own.id, options), other.with_options(own.id, options)))
+            })
     }
 
     /// Returns whether the attributes that no rule mentions are readable.
@@ -154,6 +187,8 @@ struct Covered {
     ids: Vec<AttrId>,
     /// The attributes of each `!class`. The rule covers all others.
     all_but: Vec<Vec<AttrId>>,
+    /// Attributes that are covered only if they have these options.
+    tagged: Vec<AttributeDescription>,
 }
 
 impl Covered {
@@ -168,6 +203,18 @@ impl Covered {
                 Some(("!", class)) if is_extensible(class, schema) => {}
                 Some(("@", class)) => covered.ids.extend(of_class(class, schema)?),
                 Some(("!", class)) => covered.all_but.push(of_class(class, schema)?),
+                _ if name.contains(';') => {
+                    let named =
+                        AttributeDescription::parse(name.as_bytes(), schema).map_err(|error| error.to_string())?;
+                    // An encoding does not distinguish attributes.
+                    let options: Vec<String> = named.options.into_iter().filter(|own| own != "binary").collect();
+                    let ids = schema.subtypes(named.id).iter().copied();
+                    if options.is_empty() {
+                        covered.ids.extend(ids);
+                    } else {
+                        covered.tagged.extend(ids.map(|id| AttributeDescription { id, options: options.clone() }));
+                    }
+                }
                 _ => {
                     let attribute =
                         schema.attribute(name).ok_or_else(|| format!("there is no attribute type {name:?}"))?;
@@ -180,13 +227,24 @@ impl Covered {
         Ok(covered)
     }
 
-    fn has(&self, item: Item) -> bool {
+    /// Returns the lists of options with which the rule names an attribute.
+    fn options(&self, id: AttrId) -> impl Iterator<Item = &Vec<String>> {
+        self.tagged.iter().filter(move |own| own.id == id).map(|own| &own.options)
+    }
+
+    fn has(&self, item: Item<'_>) -> bool {
         self.all
             || match item {
                 // These belong to no class, so any `!class` covers them.
                 Item::Entry => self.entry || !self.all_but.is_empty(),
                 Item::Children => self.children || !self.all_but.is_empty(),
                 Item::Rest => !self.all_but.is_empty(),
+                Item::Described(own) => {
+                    self.has(Item::Attribute(own.id))
+                        || self
+                            .options(own.id)
+                            .any(|wanted| covers_options(wanted, own.options.iter().map(String::as_str)))
+                }
                 Item::Attribute(id) => {
                     self.ids.binary_search(&id).is_ok()
                         || self.all_but.iter().any(|class| class.binary_search(&id).is_err())
@@ -213,10 +271,12 @@ fn of_class(name: &str, schema: &Schema) -> Result<Vec<AttrId>, String> {
 
 /// The part of an entry that rights apply to.
 #[derive(Debug, Clone, Copy)]
-enum Item {
+enum Item<'a> {
     Entry,
     Children,
+    /// An attribute without options.
     Attribute(AttrId),
+    Described(&'a AttributeDescription),
     /// The attributes that no rule mentions.
     Rest,
 }
@@ -311,6 +371,27 @@ pub(super) struct Compiled {
 }
 
 impl Compiled {
+    /// Applies the clauses to `rights`. The flag is false if later rules apply too.
+    fn apply(&self, mut rights: Rights, who: &[bool]) -> (Rights, bool) {
+        for step in self.by.iter().filter(|step| step.who.iter().all(|test| who[*test])) {
+            rights = step.grant.apply(rights);
+            if step.then != Then::Continue {
+                return (rights, step.then == Then::Stop);
+            }
+        }
+        // Every rule ends with an implicit "by * none stop".
+        (Rights::NONE, true)
+    }
+
+    fn effect(&self, id: AttrId, who: &[bool]) -> Effect {
+        let options = match self.covered.has(Item::Attribute(id)) {
+            true => vec![Vec::new()],
+            false => self.covered.options(id).cloned().collect(),
+        };
+        let (granted, is_final) = self.apply(Rights::NONE, who);
+        Effect { options, granted, revoked: Rights::ALL.without(self.apply(Rights::ALL, who).0), is_final }
+    }
+
     pub(super) fn covers_everything(&self) -> bool {
         self.name.is_none() && self.filter.is_none() && self.covered.all
     }
@@ -323,6 +404,8 @@ pub struct AccessRules {
     pub(super) who: Vec<WhoTest>,
     /// The attributes that some rule mentions, sorted by id.
     pub(crate) mentioned: Vec<AttrId>,
+    /// Those that some rule names with options, sorted by id.
+    pub(super) tagged: Vec<AttrId>,
     /// Whether any rule matches DNs with a regular expression.
     by_text: bool,
     pub(crate) plain: Option<Plain>,
@@ -389,7 +472,14 @@ impl AccessRules {
     }
 
     fn empty() -> AccessRules {
-        AccessRules { rules: Vec::new(), who: Vec::new(), mentioned: Vec::new(), by_text: false, plain: None }
+        AccessRules {
+            rules: Vec::new(),
+            who: Vec::new(),
+            mentioned: Vec::new(),
+            tagged: Vec::new(),
+            by_text: false,
+            plain: None,
+        }
     }
 
     /// Prepares a DN for matching. An invalid DN is treated as the empty DN.
@@ -452,11 +542,15 @@ impl AccessRules {
             _ => false,
         };
         self.mentioned.extend(covered.ids.iter().chain(covered.all_but.iter().flatten()));
+        self.tagged.extend(covered.tagged.iter().map(|own| own.id));
         self.rules.push(Compiled { name, filter, covered, by, text: rule.to_string(), of_server });
         Ok(())
     }
 
     fn finish(&mut self) {
+        self.tagged.sort_unstable();
+        self.tagged.dedup();
+        self.mentioned.extend(&self.tagged);
         self.mentioned.sort_unstable();
         self.mentioned.dedup();
         // Expanded patterns need no check here, since their rule's target is always a regex.
@@ -485,34 +579,28 @@ impl AccessRules {
     pub(super) fn table(&self, applies: &[bool], who: &[bool]) -> Table {
         let decide = |item| self.decide(item, applies, who).0;
         let rest = decide(Item::Rest);
+        let applying = || self.rules.iter().zip(applies).filter(|(_, applies)| **applies).map(|(rule, _)| rule);
+        let tagged = |&id: &AttrId| Tagged { id, effects: applying().map(|rule| rule.effect(id, who)).collect() };
         Table {
             entry: decide(Item::Entry),
             children: decide(Item::Children),
             rest,
+            tagged: self.tagged.iter().map(tagged).collect(),
             special: self.mentioned.iter().map(|id| (*id, decide(Item::Attribute(*id)))).collect(),
         }
     }
 
     /// Returns the rights on `item`, and the index of the deciding rule.
-    fn decide(&self, item: Item, applies: &[bool], who: &[bool]) -> (Rights, Option<usize>) {
+    fn decide(&self, item: Item<'_>, applies: &[bool], who: &[bool]) -> (Rights, Option<usize>) {
         let mut rights = Rights::NONE;
         for (number, rule) in self.rules.iter().enumerate().filter(|(number, _)| applies[*number]) {
             if !rule.covered.has(item) {
                 continue;
             }
-            let mut then = Then::Continue;
-            for step in rule.by.iter().filter(|step| step.who.iter().all(|test| who[*test])) {
-                rights = step.grant.apply(rights);
-                then = step.then;
-                if then != Then::Continue {
-                    break;
-                }
-            }
-            match then {
-                Then::Stop => return (rights, Some(number)),
-                Then::Break => {}
-                // Every rule ends with an implicit "by * none stop".
-                Then::Continue => return (Rights::NONE, Some(number)),
+            let is_final;
+            (rights, is_final) = rule.apply(rights, who);
+            if is_final {
+                return (rights, Some(number));
             }
         }
         (Rights::NONE, None)
@@ -520,12 +608,13 @@ impl AccessRules {
 
     /// Returns the text of the rule that decides access to `attribute`, or to the entry itself if
     /// `attribute` is `None`.
-    pub(super) fn deciding(&self, attribute: Option<AttrId>, applies: &[bool], who: &[bool]) -> Option<&str> {
-        let item = match attribute {
-            None => Item::Entry,
-            Some(id) if self.mentioned.binary_search(&id).is_ok() => Item::Attribute(id),
-            Some(_) => Item::Rest,
-        };
+    pub(super) fn deciding(
+        &self,
+        attribute: Option<&AttributeDescription>,
+        applies: &[bool],
+        who: &[bool],
+    ) -> Option<&str> {
+        let item = attribute.map_or(Item::Entry, Item::Described);
         self.decide(item, applies, who).1.map(|number| self.rules[number].text.as_str())
     }
 

@@ -3,7 +3,7 @@
 //! `rights` and `rule` define the syntax tree, and `parse` builds it. `compiled` resolves the
 //! rules against a schema, and `asker` evaluates them for the `identity` of a request. `preset`
 //! has the built-in rules, and `require` has checks that operations share. `limits` reuses the
-//! matching for search limits.
+//! matching for search limits. `tagged` handles rules that name attribute options.
 //!
 //! A client's rights on an entry form a [`Table`], which holds default rights and the attributes
 //! that are exceptions. Entries that match the same rules share a table, so a search usually needs
@@ -19,6 +19,7 @@ mod preset;
 mod require;
 mod rights;
 mod rule;
+mod tagged;
 #[cfg(test)]
 mod tests;
 

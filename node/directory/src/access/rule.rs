@@ -19,8 +19,8 @@ pub struct Target {
     pub dn: Option<Pattern>,
     /// Selects entries by an RFC 4515 filter.
     pub filter: Option<String>,
-    /// Each item is an attribute type (including its subtypes), `entry`, `children`, `@class` or
-    /// `!class`. An empty list selects everything.
+    /// Each item is an attribute description (including its subtypes), `entry`, `children`,
+    /// `@class` or `!class`. An empty list selects everything.
     pub attributes: Vec<String>,
 }
 

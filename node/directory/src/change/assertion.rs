@@ -10,7 +10,7 @@ use crate::error::{OpError, OpErrorKind, Stop};
 use crate::groups::{GroupCache, Groups};
 use crate::search::assertion::{evaluate, require_true};
 use crate::search::candidate::LOOKS_AT_ONCE;
-use crate::settings::RELATIONS_LEVEL;
+use crate::settings::{CONFORMANCE_LEVEL, RELATIONS_LEVEL};
 use crate::tree::name::Name;
 use bindery_model::filter::{Filter, ResolvedFilter};
 use bindery_model::schema::Schema;
@@ -21,7 +21,10 @@ fn parse(filter: &str) -> Result<Filter, OpError> {
 
 /// Refuses `operation` unless `filter`, given in string form, is True for the target entry.
 pub(crate) fn require(batch: &Batch, context: &Context, operation: &Operation, filter: &str) -> Result<(), Stop> {
-    let filter = parse(filter)?.resolve(&batch.config.schema);
+    let filter = match batch.state.feature_level >= CONFORMANCE_LEVEL {
+        true => parse(filter)?.resolve_request(&batch.config.schema),
+        false => parse(filter)?.resolve(&batch.config.schema),
+    };
     let dn = match operation {
         Operation::Add(add) => return require_added(&batch.config.schema, add, &filter),
         Operation::Delete(delete) => &delete.dn,

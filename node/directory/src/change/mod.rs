@@ -5,6 +5,7 @@
 //! steps that operations share:
 //!
 //! * `new_entry` and `validate` build entries and check them against the schema.
+//! * `admission` holds the checks that only `prepare` makes.
 //! * `assertion` and `unique` enforce the Assertion control and unique attributes.
 //! * `operational` and `password` maintain operational attributes and account state.
 //! * `modify_large` changes out-of-line attributes value by value.
@@ -12,6 +13,7 @@
 //! Refusal texts are replicated state and must not change within a feature level. See the
 //! invariants in `DESIGN.md`.
 
+mod admission;
 mod allocation;
 pub(crate) mod apply;
 pub(crate) mod assertion;

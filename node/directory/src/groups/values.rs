@@ -108,7 +108,7 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
         self.inner.any_dn_value(visit)
     }
 
-    fn is_readable(&self, id: AttrId) -> bool {
-        self.inner.is_readable(id)
+    fn is_readable(&self, id: AttrId, options: &[String]) -> bool {
+        self.inner.is_readable(id, options)
     }
 }

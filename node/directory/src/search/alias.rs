@@ -63,7 +63,12 @@ impl ReadView {
     /// Dereferences the aliases in `name` that the requester may see, and returns the resulting
     /// DN.
     pub(crate) fn follow(&self, mut name: Name, asker: &Asker<'_, View>) -> Result<Name, OpError> {
-        let problem = |what: &str| OpError::new(OpErrorKind::AliasProblem, what);
+        // The matched DN is that of the last alias followed (RFC 4511 4.1.9).
+        let problem = |alias: u64, what: &str| match self.dn_of(alias) {
+            Ok(matched_dn) => OpError { matched_dn, ..OpError::new(OpErrorKind::AliasProblem, what) },
+            Err(error) => error.into(),
+        };
+        let mut last = ROOT_ID;
         let Some(aliases) = self.aliases()? else { return Ok(name) };
         for hop in 0..=HOPS_MAX {
             let (nearest, missing) =
@@ -77,23 +82,24 @@ impl ReadView {
                 None => None,
             };
             let target = match known {
-                Some((id, true)) => self.aliased(aliases, id)?,
+                Some((id, true)) => self.aliased(aliases, id)?.map(|target| (id, target)),
                 _ => None,
             };
-            let Some(target) = target else {
+            let Some((alias, target)) = target else {
                 // If no alias was followed, the caller reports a missing entry itself.
                 let is_there = missing == 0 && known.is_none_or(|(_, knows)| knows);
-                return if hop > 0 && !is_there { Err(problem("an alias leads to no entry")) } else { Ok(name) };
+                return if hop > 0 && !is_there { Err(problem(last, "an alias leads to no entry")) } else { Ok(name) };
             };
+            last = alias;
             let below: String = name.dn.rdns()[..missing].iter().map(|rdn| format!("{rdn},")).collect();
             name = Name::parse(&format!("{below}{target}"), &self.config.schema)
-                .map_err(|_| problem("an alias leads to what is no name"))?;
+                .map_err(|_| problem(last, "an alias leads to what is no name"))?;
         }
-        Err(problem("an alias leads to another, and so on for too long"))
+        Err(problem(last, "an alias leads to another, and so on for too long"))
     }
 
     /// Returns the target DN of entry `id`, or `None` if the entry is not an alias.
-    fn aliased(&self, aliases: &Special, id: u64) -> Result<Option<String>, DirectoryError> {
+    pub(crate) fn aliased(&self, aliases: &Special, id: u64) -> Result<Option<String>, DirectoryError> {
         let target = self.with_entry(id, |entry| {
             let value = entry.values_of(aliases.mark).next().filter(|_| self.is_special(aliases, id, &entry));
             value.map(|value| String::from_utf8_lossy(value).into_owned())

@@ -53,7 +53,7 @@ impl ReadView {
             &self.config.schema,
             &rights,
             id,
-            &filter.resolve(&self.config.schema),
+            &filter.resolve_request(&self.config.schema),
             self.groups(&asker).as_ref(),
         );
         require_true(outcome?)

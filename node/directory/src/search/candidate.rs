@@ -108,13 +108,27 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> Candidate<'_, R, N> 
         groups: Option<&Groups<'_, R>>,
         looks: &mut u64,
     ) -> Result<Option<Tri>, DirectoryError> {
-        let mut evaluate = |values: &dyn EntryValues| filter.evaluate_within(self.whole.schema, values, looks);
+        let schema = self.whole.schema;
+        self.evaluate_with(groups, |values| filter.evaluate_within(schema, values, looks))
+    }
+
+    /// Calls `evaluate` with all values that a filter may see.
+    pub(crate) fn evaluate_with(
+        self,
+        groups: Option<&Groups<'_, R>>,
+        evaluate: impl FnOnce(&dyn EntryValues) -> Option<Tri>,
+    ) -> Result<Option<Tri>, DirectoryError> {
         let member = Member { id: Some(self.whole.id), dn: &self.dn, values: &self.whole };
         let outcome = match groups {
             Some(groups) => WithGroups::run(groups, &member, &self, evaluate)?,
             None => evaluate(&self),
         };
         self.whole.failure().map_or(Ok(outcome), Err)
+    }
+
+    /// Returns whether the rights on a tested attribute can depend on its options.
+    fn is_tagged(&self, test: &AttributeTest) -> bool {
+        test.ids.iter().any(|id| self.rights.is_tagged(*id))
     }
 
     fn any_virtual(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
@@ -131,7 +145,11 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> Candidate<'_, R, N> 
 
 impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Candidate<'_, R, N> {
     fn any_value(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
-        self.whole.any_value(test, visit) || self.any_virtual(test, visit)
+        let found = match self.is_tagged(test) {
+            true => self.whole.any_visible(test, |own| self.rights.on(&own.description()).has(Rights::SEARCH), visit),
+            false => self.whole.any_value(test, visit),
+        };
+        found || self.any_virtual(test, visit)
     }
 
     fn any_equal(
@@ -141,6 +159,9 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Cand
         key: &[u8],
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
+        if self.is_tagged(test) {
+            return self.any_value(test, visit);
+        }
         self.whole.any_equal(test, rule, key, visit) || self.any_virtual(test, visit)
     }
 
@@ -149,7 +170,7 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Cand
         any_value_of_name(&dn, self.whole.schema, visit)
     }
 
-    fn is_readable(&self, id: AttrId) -> bool {
-        self.rights.rights(id).has(Rights::SEARCH)
+    fn is_readable(&self, id: AttrId, options: &[String]) -> bool {
+        self.rights.with_options(id, options).has(Rights::SEARCH)
     }
 }

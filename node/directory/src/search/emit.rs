@@ -1,12 +1,14 @@
 //! Encodes the requested attributes of a stored entry as BER.
 
 use super::selection::Selection;
-use crate::access::Table;
+use crate::access::{Rights, Table};
 use crate::error::DirectoryError;
 use crate::state::view::ReadView;
 use crate::tree::out_of_line;
-use bindery_model::entry_codec::{MAX_ENTRY_BYTES, OutOfLine, StoredAttribute, StoredEntry, put_partial_attribute};
-use bindery_model::schema::AttrId;
+use bindery_model::entry_codec::{
+    MAX_ENTRY_BYTES, OutOfLine, StoredAttribute, StoredEntry, Values, put_partial_attribute, put_value,
+};
+use bindery_model::schema::{AttrId, AttributeType};
 
 /// One result of a search.
 #[derive(Debug)]
@@ -103,15 +105,27 @@ impl Picker {
         }
         let mut each = |attribute: StoredAttribute<'_>, all: bool| {
             let wanted = all || selection.names(attribute.id(), |options| attribute.has_options(options));
-            if !wanted || self.exceptions.contains(&attribute.id()) == sees_rest {
+            let is_shown = || match rights.is_tagged(attribute.id()) {
+                true => {
+                    rights.on(&attribute.description()).has(Rights::READ) && !self.skipped.contains(&attribute.id())
+                }
+                false => self.exceptions.contains(&attribute.id()) != sees_rest,
+            };
+            if !wanted || !is_shown() {
                 return Ok(());
             }
             let Some(attribute_type) = view.config.schema.attribute_by_id(attribute.id()) else { return Ok(()) };
             let name = attribute_type.name();
             match attribute.out_of_line() {
                 _ if types_only => attribute.put_ber_type(name, &mut self.made),
-                None => attribute.put_ber(name, &mut self.made),
-                Some(size) => return put_large(view, id, &attribute, size, name, &mut self.made),
+                None => match respelled(view, attribute_type, attribute.values()) {
+                    None => attribute.put_ber(name, &mut self.made),
+                    Some(set) => {
+                        attribute.put_ber_head(name, set.len(), &mut self.made);
+                        self.made.extend_from_slice(&set);
+                    }
+                },
+                Some(size) => return put_large(view, id, &attribute, size, attribute_type, &mut self.made),
             }
             Ok(())
         };
@@ -138,12 +152,31 @@ fn put_large(
     id: u64,
     attribute: &StoredAttribute<'_>,
     size: OutOfLine,
-    name: &str,
+    attribute_type: &AttributeType,
     out: &mut Vec<u8>,
 ) -> Result<(), DirectoryError> {
+    let (name, start) = (attribute_type.name(), out.len());
     let set_bytes = usize::try_from(size.bytes).ok().filter(|bytes| *bytes <= MAX_ENTRY_BYTES);
     let set_bytes =
         set_bytes.ok_or_else(|| DirectoryError::inconsistent(format!("entry {id}: absurd size of {name}")))?;
     attribute.put_ber_head(name, set_bytes, out);
-    out_of_line::put_ber(&view.store, id, attribute, size, out)
+    out_of_line::put_ber(&view.store, id, attribute, size, out)?;
+    if let Some(set) = respelled(view, attribute_type, Values::new(&out[out.len() - set_bytes..])) {
+        out.truncate(start);
+        attribute.put_ber_head(name, set.len(), out);
+        out.extend_from_slice(&set);
+    }
+    Ok(())
+}
+
+/// Encodes `values` as clients see them. Returns `None` if they are stored that way.
+fn respelled(view: &ReadView, attribute: &AttributeType, values: Values<'_>) -> Option<Vec<u8>> {
+    if !view.respells(attribute) || values.clone().all(|value| view.respelled(attribute, value).is_none()) {
+        return None;
+    }
+    let mut set = Vec::new();
+    for value in values {
+        put_value(view.respelled(attribute, value).as_deref().unwrap_or(value), &mut set);
+    }
+    Some(set)
 }

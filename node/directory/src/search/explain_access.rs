@@ -3,6 +3,7 @@
 use crate::access::{Identity, Rights, Table};
 use crate::error::{OpError, OpErrorKind};
 use crate::state::view::ReadView;
+use bindery_model::entry::AttributeDescription;
 
 /// A requester's access to an entry or to one of its attributes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,14 +30,14 @@ impl ReadView {
         let id = self.locate(dn, &Identity::Admin)?;
         let attribute = attribute.map(|name| {
             let unknown =
-                || OpError::new(OpErrorKind::UndefinedAttributeType, format!("there is no attribute type {name:?}"));
-            self.config.schema.attribute_id(name.as_bytes()).ok_or_else(unknown)
+                |_| OpError::new(OpErrorKind::UndefinedAttributeType, format!("there is no attribute type {name:?}"));
+            AttributeDescription::parse(name.as_bytes(), &self.config.schema).map_err(unknown)
         });
         let attribute = attribute.transpose()?;
         let asker = self.asker(identity);
         let rights = asker.on_id(id)?;
-        let rule = if *identity == Identity::Admin { None } else { asker.deciding(id, attribute)? };
-        let on = |table: &Table| attribute.map_or(table.entry, |id| table.rights(id));
+        let rule = if *identity == Identity::Admin { None } else { asker.deciding(id, attribute.as_ref())? };
+        let on = |table: &Table| attribute.as_ref().map_or(table.entry, |own| table.on(own));
         Ok(AccessExplanation { rights: on(&rights), rule })
     }
 }

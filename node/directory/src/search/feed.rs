@@ -78,7 +78,7 @@ impl ReadView {
     ) -> Result<T, OpError> {
         let (schema, asker) = (&*self.config.schema, self.asker(identity));
         let selection = Selection::parse(request.selection.iter().copied(), schema);
-        let presenter = Presenter::new(self, &asker, request, request.filter.resolve(schema), selection)?;
+        let presenter = Presenter::new(self, &asker, request, request.filter.resolve_request(schema), selection)?;
         let base = Name::parse(request.base, schema)?.norm;
         follow(&mut Feed {
             view: self,
@@ -288,7 +288,7 @@ impl Feed<'_> {
             if is_empty
                 || is_recorded && self.request.for_replica && self.presenter.tests_groups
                 || image.gaps.iter().any(|gap| {
-                    shown.rights.rights(*gap).has(Rights::SEARCH)
+                    shown.rights.variants(*gap).any(|own| own.has(Rights::SEARCH))
                         && self.presenter.filter.can_change_with(*gap, self.view.schema())
                 })
             {

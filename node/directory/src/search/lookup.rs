@@ -1,23 +1,16 @@
-//! Reads single entries, for DN lookups, compares and binds.
+//! Reads single entries, for DN lookups and binds.
 
-use super::virtuals::Virtuals;
 use crate::access::{self, Asker, Granted, Identity, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::password_policy::{Account, DISABLED};
 use crate::settings::Settings;
 use crate::state::view::ReadView;
-use crate::tree::description::{attribute_type, parse_description};
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
 use crate::tree::name_cache::Ancestry;
-use crate::tree::out_of_line;
-use crate::tree::stored;
 use crate::tree::tables::{self, ID2ENTRY};
-use bindery_model::entry::AttributeDescription;
-use bindery_model::entry::Entry;
 use bindery_model::entry_codec::StoredEntry;
-use bindery_model::matching::MatchingRule;
-use bindery_model::schema::{AttrId, ObjectClassId};
+use bindery_model::schema::AttrId;
 use bindery_store::View;
 use std::sync::Arc;
 
@@ -122,116 +115,6 @@ impl ReadView {
             StoredEntry::parse(bytes).map(&mut read).map_err(|error| error.to_string())
         })?;
         found.transpose().map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))
-    }
-
-    /// Compares `value` with the values of `description` in the entry `name` (RFC 4511 4.10).
-    ///
-    /// # Errors
-    /// Returns `NoSuchAttribute` if the attribute is absent or may not be compared,
-    /// `InappropriateMatching` if it has no equality rule, and `InsufficientAccess` if no rule
-    /// grants `identity` anything. Also returns `UndefinedAttributeType`, `InvalidAttributeSyntax`
-    /// and the errors of [`ReadView::locate`].
-    pub fn compare(&self, name: &str, description: &str, value: &[u8], identity: &Identity) -> Result<bool, OpError> {
-        let asker = self.asker(identity);
-        if !asker.may_anywhere(Rights::ALL) {
-            return Err(no_rights(&self.config.settings, identity));
-        }
-        let (id, rights) = self.known(name, &asker)?;
-        let description = parse_description(description, &self.config.schema)?;
-        let attribute = attribute_type(&description, &self.config.schema)?;
-        if Some(attribute.id) == self.config.schema.object_class_attribute()
-            && rights.rights(attribute.id).has(Rights::COMPARE)
-            && let Some(class) = self.config.schema.object_class_id(value.trim_ascii())
-        {
-            return self.is_of_class(id, attribute.id, class).map_err(OpError::from);
-        }
-        let rule = attribute.equality.ok_or_else(|| {
-            OpError::new(
-                OpErrorKind::InappropriateMatching,
-                format!("attribute {} has no equality rule", attribute.name()),
-            )
-        })?;
-        let wanted = rule
-            .normalize_assertion(value, &self.config.schema)
-            .map_err(|error| OpError::new(OpErrorKind::InvalidAttributeSyntax, error.to_string()))?;
-        let absent =
-            || OpError::new(OpErrorKind::NoSuchAttribute, format!("no attribute {} in {name}", attribute.name()));
-        let virtuals = Virtuals::of(&self.config.schema);
-        let groups = self.groups(&asker).filter(|_| description.options.is_empty());
-        let mut inherited = Entry::new();
-        if !self.collections()?.is_empty() {
-            let bytes = self.store.get_vec(ID2ENTRY, &tables::id_key(id)).map_err(DirectoryError::from)?;
-            inherited = self.inherited(name, &stored::parse(id, &bytes.unwrap_or_default())?)?;
-        }
-        let mut found = false;
-        let mut equal = false;
-        for subtype in self.config.schema.subtypes(attribute.id) {
-            if !rights.rights(*subtype).has(Rights::COMPARE) {
-                continue;
-            }
-            if let Some(kind) = virtuals.get(*subtype) {
-                let dn = self.dn_of(id)?.unwrap_or_default();
-                let own = kind.value(&self.store, id, &dn)?;
-                found = true;
-                equal |= rule.normalize(&own, &self.config.schema).is_ok_and(|own| own == wanted);
-                continue;
-            }
-            if let Some(groups) = &groups {
-                if *subtype == groups.source.rules.member_of {
-                    let direct = groups.of_id(id)?;
-                    found |= !direct.is_empty();
-                    equal |= groups.find(&wanted)?.is_some_and(|group| direct.contains(&group));
-                    continue;
-                }
-                if *subtype == groups.source.rules.member && !groups.urls(id)?.is_empty() {
-                    found = true;
-                    equal |= groups.find(&wanted)?.map_or(Ok(false), |member| groups.selects(id, member))?;
-                }
-            }
-            for own in inherited.values_of(*subtype).filter(|_| description.options.is_empty()) {
-                found = true;
-                equal |= rule.normalize(own, &self.config.schema).is_ok_and(|own| own == wanted);
-            }
-            let (here, same) = self.compare_stored(id, *subtype, &description, rule, &wanted)?;
-            found |= here;
-            equal |= same;
-        }
-        if found { Ok(equal) } else { Err(absent()) }
-    }
-
-    /// Returns whether entry `id` belongs to `class`. Superclasses are implied (RFC 4512 3.3).
-    fn is_of_class(&self, id: u64, object_class: AttrId, class: ObjectClassId) -> Result<bool, DirectoryError> {
-        let is_it = |own: &[u8]| {
-            self.config.schema.object_class_id(own).is_some_and(|own| self.config.schema.is_subclass(own, class))
-        };
-        Ok(self.with_entry(id, |entry| entry.values_of(object_class).any(is_it))?.unwrap_or(false))
-    }
-
-    /// Returns whether the entry has attribute `id` with the options of `description`, and whether
-    /// `rule` normalises one of its values to `wanted`.
-    fn compare_stored(
-        &self,
-        entry_id: u64,
-        id: AttrId,
-        description: &AttributeDescription,
-        rule: MatchingRule,
-        wanted: &[u8],
-    ) -> Result<(bool, bool), DirectoryError> {
-        let is_equal = |own: &[u8]| rule.normalize(own, &self.config.schema).is_ok_and(|own| own == wanted);
-        // Copy the entry, because the loop below reads out-of-line values from the store.
-        let Some(bytes) = self.store.get_vec(ID2ENTRY, &tables::id_key(entry_id))? else { return Ok((false, false)) };
-        let entry = StoredEntry::parse(&bytes)
-            .map_err(|error| DirectoryError::inconsistent(format!("entry {entry_id}: {error}")))?;
-        let (mut found, mut equal) = (false, false);
-        for own in entry.attribute(id).filter(|own| own.has_options(&description.options)) {
-            found = true;
-            equal |= own.values().any(is_equal);
-            if own.out_of_line().is_some() {
-                let key = (rule, wanted);
-                equal |= out_of_line::any_equal(&self.store, entry_id, &own, key, &self.config.schema, |_| true)?;
-            }
-        }
-        Ok((found, equal))
     }
 
     /// Returns the credentials for a simple bind as `name`. Returns `None` for an unknown DN,

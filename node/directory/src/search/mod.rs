@@ -7,7 +7,8 @@
 //!
 //! * `special`, `alias` and `referral`, for entries that change the course of a search.
 //! * `root_dse` and `virtuals`, for entries and attributes that are not stored.
-//! * `lookup`, `account` and `assertion`, which read single entries.
+//! * `spelling`, which gives DNs and object classes one form in answers.
+//! * `lookup`, `compare`, `account` and `assertion`, which read single entries.
 //! * `limits`, `explain_access` and `exposure`, which query the limit and access rules.
 //! * `decoy` and `password_rules`, which serve logins and password changes.
 //! * `walk`, which traverses a subtree for a dump.
@@ -17,6 +18,7 @@ pub(crate) mod alias;
 pub(crate) mod assertion;
 pub(crate) mod candidate;
 mod collective;
+mod compare;
 mod decoy;
 mod definitions;
 pub(crate) mod emit;
@@ -38,6 +40,7 @@ pub(crate) mod root_dse;
 pub(crate) mod run;
 pub(crate) mod selection;
 mod special;
+mod spelling;
 pub(crate) mod strategy;
 pub(crate) mod virtuals;
 pub(crate) mod walk;

@@ -59,7 +59,7 @@ impl ReadView {
         let single_suffix = id == ROOT_ID || contexts.len() == 1 && contexts[0].norm == name.norm;
         let node = match scope {
             Scope::Base => Node::All { exact: false },
-            _ => self.plan(filter, &filter.resolve(&self.config.schema), &self.asker(identity), None)?,
+            _ => self.plan(filter, &filter.resolve_request(&self.config.schema), &self.asker(identity), None)?,
         };
         let pages = Pages { from: 0, paged: false };
         let candidates = strategy::candidates(&self.store, id, scope, single_suffix, &node, pages)?;
@@ -168,7 +168,7 @@ impl ReadView {
         match dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm)? {
             Resolved::Root => Ok(Base::Root),
             Resolved::Found { id } => {
-                if let Some(uris) = self.base_referral(id, &[], request)? {
+                if let Some(uris) = self.base_referral(id, &[], request, asker)? {
                     return Ok(Base::Referral(uris));
                 }
                 let rights = asker.on_id(id)?.entry;
@@ -184,7 +184,7 @@ impl ReadView {
             }
             Resolved::Missing { nearest, missing } => {
                 if let Some(id) = nearest
-                    && let Some(uris) = self.base_referral(id, &name.dn.rdns()[..missing], request)?
+                    && let Some(uris) = self.base_referral(id, &name.dn.rdns()[..missing], request, asker)?
                 {
                     return Ok(Base::Referral(uris));
                 }
@@ -198,8 +198,9 @@ impl ReadView {
         id: u64,
         below: &[Rdn],
         request: &SearchRequest<'_>,
+        asker: &Asker<'_, View>,
     ) -> Result<Option<Vec<Vec<u8>>>, DirectoryError> {
-        if request.manage_dsa_it { Ok(None) } else { self.referral_of(id, below) }
+        if request.manage_dsa_it { Ok(None) } else { self.referral_of(id, below, Some(request.scope), asker) }
     }
 
     /// Adds all referral objects to the candidates, because one in scope yields a reference
@@ -216,8 +217,9 @@ impl ReadView {
 
     /// Returns whether a synthesised entry matches `filter`.
     pub(crate) fn made_matches(&self, entry: &StoredEntry<'_>, filter: &Filter) -> Result<bool, OpError> {
-        let outcome =
-            filter.resolve(&self.config.schema).evaluate_within(&self.config.schema, entry, &mut { LOOKS_AT_ONCE });
+        let outcome = filter
+            .resolve_request(&self.config.schema)
+            .evaluate_within(&self.config.schema, entry, &mut { LOOKS_AT_ONCE });
         Ok(outcome.ok_or_else(too_costly)? == Tri::True)
     }
 }

@@ -16,7 +16,7 @@ use crate::tree::stored;
 use crate::tree::tables::ROOT_ID;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::entry_codec::StoredEntry;
-use bindery_model::filter::{ResolvedFilter, Tri};
+use bindery_model::filter::{ResolvedFilter, Tri, WideFilter};
 use bindery_model::schema::AttrId;
 use bindery_store::View;
 use std::cell::OnceCell;
@@ -42,6 +42,8 @@ pub(super) struct Presenter<'a> {
     pub(super) asker: &'a Asker<'a, View>,
     request: &'a SearchRequest<'a>,
     pub(super) filter: ResolvedFilter,
+    /// Built when the first entry is tested, which an exact plan never does.
+    wide: OnceCell<Option<WideFilter>>,
     selection: Selection,
     virtuals: OnceCell<Virtuals>,
     groups: Option<Groups<'a, View>>,
@@ -67,6 +69,7 @@ impl<'a> Presenter<'a> {
             asker,
             request,
             filter,
+            wide: OnceCell::new(),
             selection,
             virtuals: OnceCell::new(),
             groups: view.groups(asker),
@@ -88,10 +91,23 @@ impl<'a> Presenter<'a> {
         dn: impl Fn() -> Result<String, DirectoryError>,
         looks: &mut u64,
     ) -> Result<Option<Tri>, DirectoryError> {
-        let inherited = self.inherits.then(|| self.view.inherited(&dn()?, shown.entry)).transpose()?;
+        let mut inherited = self.inherits.then(|| self.view.inherited(&dn()?, shown.entry)).transpose()?;
+        if let Some(inherited) = &mut inherited {
+            inherited.attributes.retain(|own| shown.rights.on(&own.description).has(Rights::SEARCH));
+        }
         let candidate =
             Candidate { rights: shown.rights, virtuals: &self.virtuals, whole: self.values(shown), inherited, dn };
-        candidate.evaluate(&self.filter, self.groups.as_ref().filter(|_| self.tests_groups && !shown.is_deleted), looks)
+        let groups = self.groups.as_ref().filter(|_| self.tests_groups && !shown.is_deleted);
+        let wide = self.wide.get_or_init(|| match &self.view.config.groups {
+            Some(rules) => WideFilter::new(&self.filter, &[rules.member, rules.member_of]),
+            None => WideFilter::new(&self.filter, &[]),
+        });
+        match wide {
+            Some(wide) => {
+                candidate.evaluate_with(groups, |values| wide.evaluate_within(self.view.schema(), values, looks))
+            }
+            None => candidate.evaluate(&self.filter, groups, looks),
+        }
     }
 
     /// Returns whether some membership would make the filter true.
@@ -141,10 +157,16 @@ impl<'a> Presenter<'a> {
             self.add_operational(shown, dn, &mut computed)?;
         }
         let schema = &*self.view.config.schema;
-        for attribute in computed.attributes.iter().filter(|own| rights.rights(own.description.id).has(Rights::READ)) {
+        for attribute in computed.attributes.iter_mut().filter(|own| rights.on(&own.description).has(Rights::READ)) {
             if let Some(name) =
                 attribute.description.to_text(schema).filter(|_| self.selection.selects(&attribute.description, schema))
             {
+                let known = schema.attribute_by_id(attribute.description.id);
+                for value in &mut attribute.values {
+                    if let Some(spelled) = known.and_then(|known| self.view.respelled(known, value)) {
+                        *value = spelled;
+                    }
+                }
                 picker.make(
                     &name,
                     &attribute.values.iter().filter(|_| !types_only).map(Vec::as_slice).collect::<Vec<_>>(),

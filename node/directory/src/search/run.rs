@@ -73,7 +73,7 @@ impl ReadView {
         if base == ROOT_ID && request.scope == Scope::Base {
             return Ok(SearchOutcome::Done.into());
         }
-        let filter = request.filter.resolve(&self.config.schema);
+        let filter = request.filter.resolve_request(&self.config.schema);
         let plan = match request.scope {
             Scope::Base => Node::All { exact: false },
             _ => self.plan(request.filter, &filter, &asker, request.memo)?,
@@ -318,7 +318,7 @@ impl Run<'_> {
         if let Some(referrals) = self.referrals
             && let Some(uris) = self.view.referral_uris(id, entry, referrals)
         {
-            if rights.rights(referrals.mark).has(Rights::READ) {
+            if rights.entry.has(Rights::READ) && referral::is_visible(referrals, &rights) {
                 parent.write_dn(entry.rdn(), &mut self.buffers.dn)?;
                 let uris = referral::for_search(&uris, &self.buffers.dn, self.request.scope);
                 if sink(SearchItem::Reference { id, dn: &self.buffers.dn, uris: &uris }) == Flow::Pause {
@@ -362,7 +362,7 @@ impl Run<'_> {
         }
         self.sent += 1;
         let attributes = self.buffers.picker.attributes();
-        match sink(SearchItem::Entry { id, dn: &self.buffers.dn, attributes }) {
+        match sink(SearchItem::Entry { id, dn: &self.view.spelled(&self.buffers.dn), attributes }) {
             Flow::Continue => Ok(None),
             Flow::Pause => Ok(Some(SearchOutcome::Paused { next: id })),
         }

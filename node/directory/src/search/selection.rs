@@ -1,7 +1,7 @@
 //! Which attributes a search returns (RFC 4511 4.5.1.8; RFC 3673 `+`; RFC 4529 `@class`).
 
 use crate::tree::well_known::EXTENSIBLE_OBJECT;
-use bindery_model::entry::AttributeDescription;
+use bindery_model::entry::{AttributeDescription, covers_options};
 use bindery_model::schema::{AttrId, ObjectClass, Schema};
 
 /// The requested attributes, resolved against a schema.
@@ -103,7 +103,8 @@ impl Selection {
     /// Returns whether the attribute is selected, by name or by a wildcard.
     pub(crate) fn selects(&self, attribute: &AttributeDescription, schema: &Schema) -> bool {
         let by_wildcard = if is_operational(attribute.id, schema) { self.operational } else { self.user };
-        by_wildcard || self.names(attribute.id, |options| options.iter().all(|own| attribute.options.contains(own)))
+        by_wildcard
+            || self.names(attribute.id, |options| covers_options(options, attribute.options.iter().map(String::as_str)))
     }
 }
 

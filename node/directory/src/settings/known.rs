@@ -10,6 +10,7 @@ use crate::access::{self, AccessRules, Preset};
 use crate::error::{OpError, OpErrorKind};
 use crate::groups::GroupRules;
 use bindery_model::dn::Dn;
+use bindery_model::matching::Escape;
 use bindery_model::password::Scheme;
 use bindery_model::schema::Schema;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,9 @@ const NONE: &str = "none";
 pub(super) const WORDS_MAX: usize = 64;
 /// The setting that holds the DN of the default password policy.
 pub(crate) const PASSWORD_POLICY: &str = "password.policy";
+
+/// The setting that lists the attribute options under which clients can store values.
+pub(crate) const ATTRIBUTE_OPTIONS: &str = "attributes.options";
 
 /// The setting that holds access rules.
 pub const ACCESS_RULES: &str = "access.rules";
@@ -66,6 +70,7 @@ enum Syntax {
     Name,
     /// A number above 0, or "off".
     Period,
+    Options,
     GroupKinds,
     References,
     IdRanges,
@@ -92,6 +97,12 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
         default: "",
         about: "Custom access rules, which replace the preset",
         syntax: Syntax::AccessRules,
+    },
+    KnownSetting {
+        name: ATTRIBUTE_OPTIONS,
+        default: "lang- x-",
+        about: "The attribute options that clients can write, as in cn;lang-de",
+        syntax: Syntax::Options,
     },
     KnownSetting {
         name: MEMBER_OF,
@@ -159,6 +170,12 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
         default: "off",
         about: "Whether nodes log all LDAP requests, none, or only writes",
         syntax: Syntax::Choice(&["on", OFF, "changes"]),
+    },
+    KnownSetting {
+        name: "names.escape",
+        default: "character",
+        about: r"How answers spell special characters in DNs: cn=Smith\, John, or in hex like slapd, cn=Smith\2C John",
+        syntax: Syntax::Choice(&["character", "hex"]),
     },
     KnownSetting {
         name: "password.last_success",
@@ -255,6 +272,15 @@ impl KnownSetting {
     /// Fails if the value is invalid. The message describes the valid values.
     pub fn check(&self, value: &str, schema: &Schema) -> Result<String, OpError> {
         let canonical = match self.syntax {
+            Syntax::Options => {
+                let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.=".contains(&byte);
+                return self.check_words(&value.replace(',', " ").to_ascii_lowercase(), |word| {
+                    word.bytes()
+                        .all(is_allowed)
+                        .then_some(())
+                        .ok_or_else(|| "use letters, digits and hyphens".to_owned())
+                });
+            }
             Syntax::GroupKinds => {
                 return self.check_words(value, |word| GroupRules::parse_kind(word, schema).map(drop));
             }
@@ -314,6 +340,7 @@ impl KnownSetting {
     pub fn values(&self) -> String {
         match self.syntax {
             Syntax::Limit => format!("a number above 0, or {UNLIMITED}"),
+            Syntax::Options => format!("options like phonetic and prefixes like lang-, or {OFF} to allow all"),
             Syntax::GroupKinds => format!("words like groupOfNames:member, or {OFF}"),
             Syntax::References => format!("attribute names, or {OFF}"),
             Syntax::IdRanges => {
@@ -455,6 +482,8 @@ pub struct InForce {
     pub read_level: ReadLevel,
     /// Seconds without a quorum after which [`ReadLevel::Prefer`] refuses reads.
     pub prefer_max_age_s: Option<u32>,
+    /// How answers spell DNs.
+    pub escape: Escape,
     /// The age limit of the history.
     pub history_days: Option<u32>,
     /// The size limit of the history.
@@ -482,6 +511,9 @@ impl InForce {
             password_scheme: understood(values, "password.scheme", |value| value.parse().ok()),
             read_level: understood(values, "reads.level", ReadLevel::find),
             prefer_max_age_s: limit("reads.prefer_max_age"),
+            escape: understood(values, "names.escape", |value| {
+                Some(if value == "hex" { Escape::Hex } else { Escape::Character })
+            }),
             history_days: limit("history.days"),
             history_mib: limit("history.mib"),
         }

@@ -12,7 +12,7 @@ mod unique;
 pub use configuration::CONFORMANCE_LEVEL;
 pub(crate) use configuration::{Configuration, RELATIONS_LEVEL};
 pub use known::{ACCESS_RULES, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, ReadLevel, Screen, SearchLimits};
-pub(crate) use known::{ID_MAGIC, ID_RANGES, REFERENCE_PLACEHOLDER, UNIQUE};
+pub(crate) use known::{ATTRIBUTE_OPTIONS, ID_MAGIC, ID_RANGES, REFERENCE_PLACEHOLDER, UNIQUE};
 pub(crate) use relations::{IdRange, Reference};
 pub(crate) use replicated::NAMING_CONTEXTS_MAX;
 pub use replicated::Settings;

@@ -1,11 +1,12 @@
 //! The replicated settings: naming contexts, the administrator and named values. They are stored
 //! in one record, which only log entries change.
 
-use super::known::{ACCESS_RULES, InForce, KnownSetting, PASSWORD_POLICY};
+use super::known::{ACCESS_RULES, ATTRIBUTE_OPTIONS, InForce, KnownSetting, OFF, PASSWORD_POLICY};
 use crate::access::{self, Rule};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::tree::naming_context::NamingContext;
 use bindery_model::dn::{Dn, NormDn};
+use bindery_model::entry::covers_option;
 use bindery_model::schema::Schema;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -90,6 +91,14 @@ impl Settings {
     /// Returns the value of a known setting, or else its default.
     pub(crate) fn effective(&self, name: &str) -> &str {
         self.value(name).unwrap_or_else(|| KnownSetting::find(name).map_or("", |known| known.default))
+    }
+
+    /// Returns whether clients can store values under an attribute option.
+    pub(crate) fn allows_option(&self, option: &str) -> bool {
+        let allowed = self.effective(ATTRIBUTE_OPTIONS);
+        // slapd also takes a word like `range=` as a prefix.
+        let covers = |word: &str| covers_option(word, option) || word.ends_with('=') && option.starts_with(word);
+        allowed == OFF || option == "binary" || !option.ends_with('-') && allowed.split_ascii_whitespace().any(covers)
     }
 
     /// Returns the effective values of the known settings, including defaults.

@@ -628,12 +628,12 @@ fn rfc3296_referral_objects() {
     for below in ["", "cn=below,"] {
         let base = &format!("{below}ou=away,dc=example,dc=com");
         let (_, outcome) = Ask { base, scope: Scope::Base, ..Ask::default() }.run(&node.view()).unwrap();
-        assert_eq!(outcome, SearchOutcome::Referral { uris: vec![format!("ldap://other/{base}").into_bytes()] });
+        assert_eq!(outcome, SearchOutcome::Referral { uris: vec![format!("ldap://other/{base}??base").into_bytes()] });
     }
     let elsewhere = Ask { base: "ou=People,dc=example,dc=com", filter: "(uid=u1)", ..Ask::default() };
     assert_eq!(elsewhere.names(&node), ["uid=u1"]);
     // Writes at or below a referral object are referred too.
-    let referral = |dn: &str| node.view().referral(dn).unwrap().map(|uris| uris.len());
+    let referral = |dn: &str| node.view().referral(dn, &Identity::Admin).unwrap().map(|uris| uris.len());
     assert_eq!(referral("ou=away,dc=example,dc=com"), Some(1));
     assert_eq!(referral("cn=new,ou=away,dc=example,dc=com"), Some(1));
     assert_eq!(referral("cn=new,dc=example,dc=com"), None);

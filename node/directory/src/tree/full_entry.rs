@@ -50,6 +50,22 @@ impl<'a, R: Records> FullEntry<'a, R> {
             })
     }
 
+    /// Like `any_value`, but skips the attributes that `is_visible` rejects.
+    pub(crate) fn any_visible(
+        &self,
+        test: &AttributeTest,
+        is_visible: impl Fn(&StoredAttribute<'_>) -> bool,
+        visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
+    ) -> bool {
+        self.entry.attributes().filter(|own| test.looks_at(own) && is_visible(own)).any(|own| {
+            let visit = |value: &[u8]| visit(own.id(), value);
+            match own.out_of_line() {
+                None => own.values().any(visit),
+                Some(_) => self.kept(out_of_line::any_of(self.records, self.id, &own, visit)).unwrap_or(false),
+            }
+        })
+    }
+
     /// Calls `any` with each out-of-line attribute that `test` covers, until it returns true.
     fn any_out_of_line(
         &self,

@@ -1,4 +1,6 @@
 //! Formats DNs with minimal escaping (RFC 4514, 2.4). Equal `Dn` values give equal strings.
+//!
+//! The alternate form, `{:#}`, escapes as slapd does: always in hex, and `=` too.
 
 use std::fmt;
 
@@ -39,7 +41,9 @@ impl fmt::Display for Ava {
             let mut written = 0;
             for (start, character) in text.char_indices() {
                 let end = start + character.len_utf8();
-                if is_escaped(character, at + start == 0, at + end == self.value.len()) {
+                if is_escaped(character, at + start == 0, at + end == self.value.len())
+                    || character == '=' && f.alternate()
+                {
                     f.write_str(&text[written..start])?;
                     write_escaped(f, character)?;
                     written = end;
@@ -67,5 +71,9 @@ fn is_escaped(character: char, first: bool, last: bool) -> bool {
 }
 
 fn write_escaped(f: &mut fmt::Formatter<'_>, character: char) -> fmt::Result {
-    if character.is_ascii_control() { write!(f, "\\{:02X}", u32::from(character)) } else { write!(f, "\\{character}") }
+    if character.is_ascii_control() || f.alternate() {
+        write!(f, "\\{:02X}", u32::from(character))
+    } else {
+        write!(f, "\\{character}")
+    }
 }

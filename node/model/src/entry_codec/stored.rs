@@ -3,7 +3,7 @@
 use super::ber::{put_attribute, put_attribute_head, take_value};
 use super::varint::{put_varint, take_counted, take_varint};
 use super::{CodecError, OutOfLine, VERSION};
-use crate::entry::{Attribute, AttributeDescription, Entry};
+use crate::entry::{Attribute, AttributeDescription, Entry, covers_options};
 use crate::schema::AttrId;
 
 /// Spare capacity for attributes that a modification adds to a decoded entry.
@@ -218,9 +218,9 @@ impl<'a> StoredAttribute<'a> {
         self.options_text().split(';').skip(1)
     }
 
-    /// Returns whether the attribute has all of `options`, which must be lower case.
+    /// Returns whether the attribute has all of `options`, which are lower case and may be ranges.
     pub fn has_options(&self, options: &[String]) -> bool {
-        options.iter().all(|option| self.options().any(|own| own == option))
+        options.is_empty() || covers_options(options, self.options())
     }
 
     pub fn description(&self) -> AttributeDescription {
@@ -250,6 +250,13 @@ impl<'a> StoredAttribute<'a> {
     /// Appends the attribute without values, for typesOnly (RFC 4511 4.5.1.6).
     pub fn put_ber_type(&self, name: &str, out: &mut Vec<u8>) {
         put_attribute(name, self.options_text(), &[], out);
+    }
+}
+
+impl<'a> Values<'a> {
+    /// Reads values that are in their wire encoding.
+    pub fn new(encoded: &'a [u8]) -> Self {
+        Values { rest: encoded }
     }
 }
 

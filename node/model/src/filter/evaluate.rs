@@ -1,6 +1,7 @@
 //! Three-valued evaluation of a resolved filter against an entry (RFC 4511 4.5.1.7).
 
 use super::{Assertion, AttributeTest, ResolvedFilter};
+use crate::dn::Dn;
 use crate::entry::Entry;
 use crate::entry_codec::StoredEntry;
 use crate::matching::{MatchingRule, substrings_match};
@@ -60,13 +61,13 @@ pub trait EntryValues {
 
     /// Returns whether the client may read the attribute. If not, an item that tests it is
     /// Undefined whether or not the entry has it, so the filter leaks nothing.
-    fn is_readable(&self, _id: AttrId) -> bool {
+    fn is_readable(&self, _id: AttrId, _options: &[String]) -> bool {
         true
     }
 }
 
 /// Comparing a value costs one unit of the budget, plus one for each chunk of this size.
-const BYTES_PER_BUDGET_UNIT: u64 = 256;
+pub(super) const BYTES_PER_BUDGET_UNIT: u64 = 256;
 
 impl ResolvedFilter {
     /// Evaluates the filter. `schema` must be the one that it was resolved against.
@@ -87,16 +88,16 @@ impl ResolvedFilter {
     }
 }
 
-struct Context<'a> {
-    schema: &'a Schema,
-    entry: &'a dyn EntryValues,
+pub(super) struct Context<'a> {
+    pub(super) schema: &'a Schema,
+    pub(super) entry: &'a dyn EntryValues,
     /// Shared buffer for normalised values, which avoids an allocation per value.
-    scratch: Vec<u8>,
+    pub(super) scratch: Vec<u8>,
     /// Remaining comparisons. Once this reaches zero, the result is meaningless.
-    budget: u64,
+    pub(super) budget: u64,
 }
 
-fn evaluate(filter: &ResolvedFilter, context: &mut Context<'_>) -> Tri {
+pub(super) fn evaluate(filter: &ResolvedFilter, context: &mut Context<'_>) -> Tri {
     match filter {
         ResolvedFilter::And(members) => {
             let mut result = Tri::True;
@@ -124,16 +125,22 @@ fn evaluate(filter: &ResolvedFilter, context: &mut Context<'_>) -> Tri {
     }
 }
 
-fn item(test: &AttributeTest, assertion: &Assertion, context: &mut Context<'_>) -> Tri {
+pub(super) fn item(test: &AttributeTest, assertion: &Assertion, context: &mut Context<'_>) -> Tri {
     let Context { schema, entry, scratch, budget } = context;
     let mut visit = |id: AttrId, value: &[u8]| {
         *budget = budget.saturating_sub(1 + value.len() as u64 / BYTES_PER_BUDGET_UNIT);
         // An exhausted budget stops this item, and each later one at its first value.
-        *budget == 0 || entry.is_readable(id) && matches(assertion, value, schema, scratch)
+        *budget == 0 || entry.is_readable(id, &test.options) && matches(assertion, value, schema, scratch)
     };
     let found = match assertion {
         Assertion::InChain { key } => {
-            match test.ids.iter().all(|id| entry.is_readable(*id)).then(|| entry.in_chain(test, key)).flatten() {
+            match test
+                .ids
+                .iter()
+                .all(|id| entry.is_readable(*id, &test.options))
+                .then(|| entry.in_chain(test, key))
+                .flatten()
+            {
                 Some(found) => found,
                 None => return Tri::Undefined,
             }
@@ -148,7 +155,7 @@ fn item(test: &AttributeTest, assertion: &Assertion, context: &mut Context<'_>) 
         return Tri::True;
     }
     // An unreadable attribute is Undefined even if the entry does not have it.
-    if test.ids.iter().all(|id| entry.is_readable(*id)) { Tri::False } else { Tri::Undefined }
+    if test.ids.iter().all(|id| entry.is_readable(*id, &test.options)) { Tri::False } else { Tri::Undefined }
 }
 
 /// Tests one value. A value that is invalid for the rule matches nothing.
@@ -157,12 +164,17 @@ fn matches(assertion: &Assertion, value: &[u8], schema: &Schema, scratch: &mut V
     match assertion {
         Assertion::Present => true,
         Assertion::InChain { .. } => false,
+        Assertion::Related { relation, dn } => {
+            let (own, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
+            Dn::parse(own).and_then(|own| own.normalize(schema)).is_ok_and(|own| relation.holds(&own, dn))
+        }
+        Assertion::Certificate(id) => id.matches(value),
         Assertion::Equality { rule, key } => rule.normalize_into(value, schema, scratch).is_ok() && scratch == key,
         Assertion::ObjectClass { class } => {
             schema.object_class_id(value).is_some_and(|own| schema.is_subclass(own, *class))
         }
         Assertion::Substrings { rule, parts } => {
-            (plain_substring_form(*rule, value, scratch) || rule.substring_value_into(value, schema, scratch).is_ok())
+            substring_form(*rule, value, schema, scratch)
                 && substrings_match(scratch, parts.initial.as_deref(), &parts.any, parts.last.as_deref())
         }
         Assertion::GreaterOrEqual { rule, key } => rule.ordering_key(value, schema).is_ok_and(|own| own >= *key),
@@ -176,6 +188,11 @@ fn matches(assertion: &Assertion, value: &[u8], schema: &Schema, scratch: &mut V
             rule.extensible_match(value, asserted, schema).is_ok_and(|matches| matches)
         }
     }
+}
+
+/// Appends the form in which substrings are looked for. Returns false if the value is invalid.
+pub(super) fn substring_form(rule: MatchingRule, value: &[u8], schema: &Schema, form: &mut Vec<u8>) -> bool {
+    plain_substring_form(rule, value, form) || rule.substring_value_into(value, schema, form).is_ok()
 }
 
 /// Implements [`MatchingRule::substring_value_into`] for the common case: a plain text rule, and

@@ -2,18 +2,21 @@
 //!
 //! Start with [`Filter`], the form that a client sends. `parse` and `display` convert it from and
 //! to a string (RFC 4515), and `map` redacts its values. `resolve` binds it to a schema, and
-//! `evaluate` tests the resulting [`ResolvedFilter`] against an entry.
+//! `evaluate` tests the resulting [`ResolvedFilter`] against an entry. `wide` does that faster
+//! for a filter with many items.
 
 mod display;
 mod evaluate;
 mod map;
 mod parse;
 mod resolve;
+mod wide;
 
 pub use evaluate::{EntryValues, Tri};
 pub use map::MapValue;
 pub use parse::FilterError;
 pub use resolve::{Assertion, AttributeTest, ResolvedFilter, SubstringParts};
+pub use wide::WideFilter;
 
 /// Maximum nesting depth, counting the innermost item. It bounds recursion, and must admit every
 /// filter that the LDAP decoder accepts.

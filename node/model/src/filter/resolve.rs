@@ -1,9 +1,10 @@
 //! Resolves a filter against the schema: attribute names become IDs, and values become keys.
 
 use super::{Filter, MAX_DEPTH};
-use crate::entry::AttributeDescription;
+use crate::dn::{Dn, NormDn};
+use crate::entry::{AttributeDescription, covers_options};
 use crate::entry_codec::StoredAttribute;
-use crate::matching::{MatchingRule, RuleKind};
+use crate::matching::{CertificateId, DnRelation, MatchingRule, RuleKind};
 use crate::schema::{AttrId, AttributeType, ObjectClassId, Schema};
 
 /// A filter resolved against one version of the schema.
@@ -23,7 +24,7 @@ pub enum ResolvedFilter {
 }
 
 /// Selects the attributes that a filter item tests.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct AttributeTest {
     /// The attribute that the item names, or `None` if it names only a rule.
     pub named: Option<AttrId>,
@@ -59,6 +60,10 @@ pub enum Assertion {
     Rule { rule: MatchingRule, value: Vec<u8> },
     /// Membership at any depth, asked for with [`IN_CHAIN_RULE`]. `key` is a normalised DN.
     InChain { key: Vec<u8> },
+    /// The value is a DN in this position relative to `dn`.
+    Related { relation: DnRelation, dn: NormDn },
+    /// The value is the certificate with this serial number and issuer.
+    Certificate(CertificateId),
 }
 
 /// The normalised parts of a substring assertion.
@@ -79,19 +84,32 @@ const IN_CHAIN_RULE: &str = "1.2.840.113556.1.4.1941";
 impl Filter {
     /// Resolves the filter. Items that cannot be resolved become [`ResolvedFilter::Undefined`].
     pub fn resolve(&self, schema: &Schema) -> ResolvedFilter {
-        self.resolve_at(schema, 1)
+        self.resolve_at(schema, 1, false)
     }
 
-    fn resolve_at(&self, schema: &Schema, depth: usize) -> ResolvedFilter {
+    /// Resolves the filter of a client's request, which can also use [`Assertion::Related`] and
+    /// [`Assertion::Certificate`]. Stored filters must mean the same to every release, so
+    /// [`Self::resolve`] does not know these.
+    pub fn resolve_request(&self, schema: &Schema) -> ResolvedFilter {
+        self.resolve_at(schema, 1, true)
+    }
+
+    fn resolve_at(&self, schema: &Schema, depth: usize, is_request: bool) -> ResolvedFilter {
         // The parser enforces this limit, but a filter built in code could overflow the stack.
         if depth > MAX_DEPTH {
             return ResolvedFilter::Undefined;
         }
-        let members = |list: &[Filter]| list.iter().map(|member| member.resolve_at(schema, depth + 1)).collect();
+        if is_request && let Some((attribute, assertion)) = request_item(self, schema) {
+            return ResolvedFilter::Item { attribute, assertion };
+        }
+        let members =
+            |list: &[Filter]| list.iter().map(|member| member.resolve_at(schema, depth + 1, is_request)).collect();
         let item = match self {
             Self::And(list) => return ResolvedFilter::And(members(list)),
             Self::Or(list) => return ResolvedFilter::Or(members(list)),
-            Self::Not(negated) => return ResolvedFilter::Not(Box::new(negated.resolve_at(schema, depth + 1))),
+            Self::Not(negated) => {
+                return ResolvedFilter::Not(Box::new(negated.resolve_at(schema, depth + 1, is_request)));
+            }
             Self::Present { description } => attribute(description, schema).map(|(test, _)| (test, Assertion::Present)),
             Self::Equality { description, value } => {
                 named_item(description, schema, |attribute| equality(attribute, attribute.equality?, value, schema))
@@ -167,7 +185,7 @@ impl AttributeTest {
 
     /// Returns whether `present` includes all required options.
     pub fn has_options<'o>(&self, present: impl Iterator<Item = &'o str> + Clone) -> bool {
-        self.options.iter().all(|wanted| present.clone().any(|option| option_covers(wanted, option)))
+        covers_options(&self.options, present)
     }
 
     /// Returns whether the test selects this attribute, by both type and options.
@@ -176,15 +194,34 @@ impl AttributeTest {
     }
 }
 
-/// Matches an option. The range `lang-en-` covers `lang-en` and its subtags (RFC 3866 2.4).
-fn option_covers(wanted: &str, option: &str) -> bool {
-    match wanted.strip_suffix('-') {
-        Some(bare) => option == bare || option.starts_with(wanted),
-        None => option == wanted,
-    }
-}
-
 type Item = (AttributeTest, Assertion);
+
+/// Resolves the items that only [`Filter::resolve_request`] knows.
+fn request_item(filter: &Filter, schema: &Schema) -> Option<Item> {
+    let (rule, description, value, dn_attributes) = match filter {
+        // The shape of the value rules out nearly every item without a lookup in the schema.
+        Filter::Equality { description, value } if value.starts_with(b"{") || value.contains(&b'$') => {
+            (None, description, value, false)
+        }
+        Filter::Extensible { rule, description: Some(description), value, dn_attributes } => {
+            (rule.as_deref(), description, value, *dn_attributes)
+        }
+        _ => return None,
+    };
+    let (test, named) = attribute(description, schema)?;
+    let assertion = match rule.and_then(DnRelation::of_rule) {
+        Some(relation) if named.syntax.is_dn_valued() => {
+            Assertion::Related { relation, dn: Dn::parse(value).and_then(|dn| dn.normalize(schema)).ok()? }
+        }
+        None if rule.map_or(named.equality, MatchingRule::from_name_or_oid)
+            == Some(MatchingRule::CertificateExactMatch) =>
+        {
+            Assertion::Certificate(CertificateId::parse(value, schema)?)
+        }
+        _ => return None,
+    };
+    Some((AttributeTest { dn_attributes, ..test }, assertion))
+}
 
 /// Resolves an item that names an attribute.
 fn named_item<'s>(

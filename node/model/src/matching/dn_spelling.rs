@@ -3,7 +3,34 @@
 use crate::dn::{Ava, Dn, Rdn};
 use crate::schema::Schema;
 
+/// How a DN spells special characters. RFC 4514 allows both ways.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Escape {
+    /// `cn=Smith\, John`
+    #[default]
+    Character,
+    /// `cn=Smith\2C John`, with the parts of each RDN sorted by type. This is slapd's spelling.
+    Hex,
+}
+
 impl Dn {
+    /// Spells `text` with primary names, without optional spaces, and with `escape`. Returns `None`
+    /// if that changes nothing, or if `text` is not a DN.
+    pub fn respelled(text: &[u8], escape: Escape, schema: &Schema) -> Option<String> {
+        if is_plain(text, schema) {
+            return None;
+        }
+        let mut dn = Dn::parse(text).ok()?.with_primary_names(schema);
+        let spelled = match escape {
+            Escape::Character => dn.to_string(),
+            Escape::Hex => {
+                dn.rdns.iter_mut().for_each(|rdn| rdn.avas.sort_by(|a, b| a.attribute.cmp(&b.attribute)));
+                format!("{dn:#}")
+            }
+        };
+        (spelled.as_bytes() != text).then_some(spelled)
+    }
+
     /// Replaces each attribute type with its primary name, which clients display and compare.
     /// Values and unknown types are left unchanged.
     pub fn with_primary_names(&self, schema: &Schema) -> Dn {
@@ -41,5 +68,42 @@ impl Ava {
         let rule = attribute.equality.filter(|rule| rule.has_text_keys());
         let value = rule.and_then(|rule| rule.normalize(&self.value, schema).ok());
         Ava { attribute: attribute.name().to_owned(), value: value.unwrap_or_else(|| self.value.clone()) }
+    }
+}
+
+/// The bytes that end a plain value.
+static IS_SPECIAL: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0_u8);
+    while byte < 0x80 {
+        table[byte as usize] = byte.is_ascii_control() || matches!(byte, b',' | b'+' | b';' | b'=' | b'"' | b'\\');
+        byte += 1;
+    }
+    table
+};
+
+/// Recognises the usual DN, which every spelling leaves as it is. Every DN in an answer passes
+/// through here, so this makes one pass and does not allocate.
+fn is_plain(mut text: &[u8], schema: &Schema) -> bool {
+    loop {
+        text = match text {
+            [b'd', b'c', b'=', rest @ ..]
+            | [b'o', b'u', b'=', rest @ ..]
+            | [b'c', b'n', b'=', rest @ ..]
+            | [b'u', b'i', b'd', b'=', rest @ ..] => rest,
+            _ => {
+                let Some(end) = text.iter().position(|byte| *byte == b'=') else { return false };
+                let name = &text[..end];
+                if schema.attribute(name).is_none_or(|known| known.name().as_bytes() != name) {
+                    return false;
+                }
+                &text[end + 1..]
+            }
+        };
+        let end = text.iter().position(|byte| IS_SPECIAL[usize::from(*byte)]).unwrap_or(text.len());
+        text = match text.split_at(end) {
+            ([b' ' | b'#', ..] | [.., b' '], _) => return false,
+            (_, [b',', rest @ ..]) => rest,
+            (_, rest) => return rest.is_empty(),
+        };
     }
 }

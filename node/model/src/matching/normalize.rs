@@ -218,8 +218,8 @@ pub(super) fn assertion_key(
         | R::CertificateListExactMatch
         | R::AttributeCertificateExactMatch
         | R::AttributeCertificateMatch => {
-            // Certificates are compared whole. The text form of RFC 4523, `{ serialNumber ... }`,
-            // is not supported.
+            // The key is the whole value. The text form of RFC 4523, `{ serialNumber ... }`, has
+            // no key: `CertificateId` matches it.
             if value.first() == Some(&b'{') {
                 return Err(InvalidValue::new(rule.name(), "assert the whole DER value"));
             }

@@ -41,7 +41,7 @@ pub async fn extended(
 fn who_am_i(connection: &Connection) -> (Answer, Option<Vec<u8>>) {
     let identity = match &connection.identity {
         Identity::Anonymous => String::new(),
-        Identity::User { dn, .. } => format!("dn:{dn}"),
+        Identity::User { dn, .. } => format!("dn:{}", connection.server.reads.latest().spelled(dn)),
         Identity::Admin => {
             let view = connection.server.reads.latest();
             view.settings().admin_dn().map(|dn| format!("dn:{dn}")).unwrap_or_default()

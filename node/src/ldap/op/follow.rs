@@ -198,13 +198,21 @@ impl Follower {
                     (Update::Large(bytes), _) => return Ok(Halt::Large(*bytes)),
                     _ if *stage == Stage::Replay && query.size_left == Some(sent) => return Ok(Halt::SizeLimit),
                     (_, Protocol::Persistent(wanted)) => {
-                        notify::entry_change(output, id, (&record, at.mark), &update, wanted)
+                        notify::entry_change(view, output, id, (&record, at.mark), &update, wanted)
                     }
                     (_, Protocol::Sync { cookie, .. }) => {
                         // A cookie covers a whole log entry, so it comes with the last change.
                         let cookie = (at == at.mark.end()).then(|| cookie.advance(at.mark));
                         let subject = (&record, view.binary_uuid(&record.uuid));
-                        notify::sync_update(output, id, subject, &update, *stage == Stage::Replay, cookie.as_deref());
+                        notify::sync_update(
+                            view,
+                            output,
+                            id,
+                            subject,
+                            &update,
+                            *stage == Stage::Replay,
+                            cookie.as_deref(),
+                        );
                         sent += 1;
                     }
                 }

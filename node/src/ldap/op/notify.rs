@@ -1,8 +1,8 @@
 //! The messages of content synchronisation (RFC 4533) and of persistent search
 //! (draft-ietf-ldapext-psearch).
 
-use bindery_directory::Update;
 use bindery_directory::history::{Cause, ChangeRecord, Mark, RecordKind};
+use bindery_directory::{ReadView, Update};
 use bindery_wire::control::Control;
 use bindery_wire::control::persistent_search::{ChangeType, EntryChange, PersistentSearch};
 use bindery_wire::control::sync::{EntryState, SyncInfo, SyncState};
@@ -48,6 +48,7 @@ pub fn sync_info(output: &mut Vec<u8>, id: i32, info: &SyncInfo<'_>) {
 
 /// Tells a sync client about a change. The refresh stage knows no state "modify" (RFC 4533, 3.3).
 pub fn sync_update(
+    view: &ReadView,
     output: &mut Vec<u8>,
     id: i32,
     (record, entry_uuid): (&ChangeRecord, [u8; 16]),
@@ -70,11 +71,12 @@ pub fn sync_update(
         }
         Update::Left { dn } => (EntryState::Delete, dn, &[][..]),
     };
-    sync_entry(output, id, dn, attributes, &SyncState { state, entry_uuid, cookie });
+    sync_entry(output, id, &view.spelled(dn), attributes, &SyncState { state, entry_uuid, cookie });
 }
 
 /// Tells a persistent search about a change, if it has asked for that kind.
 pub fn entry_change(
+    view: &ReadView,
     output: &mut Vec<u8>,
     id: i32,
     (record, mark): (&ChangeRecord, Mark),
@@ -93,11 +95,12 @@ pub fn entry_change(
     }
     // The client may have had no right to see the entry under its former name.
     let was_in_result = matches!(update, Update::Present { is_new: false, .. });
-    let previous_dn = record.old_dn.as_ref().filter(|_| was_in_result).map(String::as_bytes);
+    let previous = record.old_dn.as_ref().filter(|_| was_in_result).map(|dn| view.spelled(dn));
+    let previous_dn = previous.as_deref().map(str::as_bytes);
     let mut value = Vec::new();
     EntryChange { change_type, previous_dn, change_number: mark.index.try_into().ok() }.write(&mut value);
     let control = wanted.return_entry_changes.then(|| Control::new(oid::control::ENTRY_CHANGE).with_value(&value));
-    entry::write_search_entry(output, id, record.dn.as_bytes(), &[attributes], control.as_slice());
+    entry::write_search_entry(output, id, view.spelled(&record.dn).as_bytes(), &[attributes], control.as_slice());
 }
 
 #[cfg(test)]

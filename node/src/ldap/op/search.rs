@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128_with_seed};
 use super::follow::Follower;
 use super::query::{Query, Slice, Sliced, write_item};
 use super::request::dn_text;
+use crate::ldap::advice;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::convert;
@@ -189,7 +190,10 @@ impl Sliced for RunningSearch {
             Ok(SearchOutcome::SizeLimit) => self.finish(connection, &Answer::size_limit(), None),
             Ok(SearchOutcome::TimeLimit) => self.finish(connection, &Answer::time_limit(), None),
             Ok(SearchOutcome::Referral { uris }) => self.finish(connection, &Answer::referral(uris), None),
-            Err(error) => self.finish(connection, &error.into(), None),
+            Err(error) => {
+                let answer = advice::for_target(connection, self.query.base.as_bytes(), error.into());
+                self.finish(connection, &answer, None)
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::add_block::Plan;
 use crate::access::{self, Identity, Rights, Subject};
+use crate::change::admission;
 use crate::change::allocation::Allocation;
 use crate::change::batch::Batch;
 use crate::change::context::Context;
@@ -33,11 +34,13 @@ pub fn prepare(view: &ReadView, identity: &Identity, request: AddRequest) -> Res
     if view.settings().in_force().checks_added_content && *identity != Identity::Admin {
         require_content(view, identity, &name, &request)?;
     }
+    admission::check_parent(view, identity, || name.norm.parent().unwrap_or_default())?;
     let dn = name.kept(view.schema());
     let mut attributes = Vec::with_capacity(request.attributes.len());
     for (description, mut values) in request.attributes {
         let known = parse_description(&description, view.schema())?;
         validate::refuse_unmodifiable(attribute_type(&known, view.schema())?)?;
+        admission::check_values(view, &known, &values)?;
         validate::keep_names(&description, &mut values, view.schema());
         attributes.push(AttributeValues { description, values });
     }
@@ -52,7 +55,7 @@ fn require_content(view: &ReadView, identity: &Identity, name: &Name, request: &
     let given = request.attributes.iter().cloned();
     let entry = new_entry::build(Origin::Client, view.schema(), &mut Spelled::default(), name, given)?;
     let rights = view.asker(identity).on(&Subject { id: None, dn: &|| Ok(name.dn.to_string()), values: &entry })?;
-    match entry.attributes.iter().find(|attribute| !rights.rights(attribute.description.id).has(Rights::ADD)) {
+    match entry.attributes.iter().find(|attribute| !rights.on(&attribute.description).has(Rights::ADD)) {
         Some(denied) => {
             let attribute = attribute_type(&denied.description, view.schema())?;
             Err(access::no_access(&format!("add an entry with {}", attribute.name())))

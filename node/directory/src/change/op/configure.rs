@@ -1,13 +1,13 @@
 //! Changes the cluster-wide configuration: suffixes, administrator, settings and feature level.
 
 use super::account;
-use crate::access::Identity;
+use crate::access::{self, Identity};
 use crate::change::batch::Batch;
 use crate::change::context::Context;
 use crate::command::{Command, Done, FEATURE_LEVEL, FeatureRaise, Operation, SetAdmin, SetSetting, Suffix};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::history::{ChangeRecord, Difference, History, RecordKind};
-use crate::settings::{CONFORMANCE_LEVEL, ID_RANGES, RELATIONS_LEVEL};
+use crate::settings::{ACCESS_RULES, CONFORMANCE_LEVEL, ID_RANGES, RELATIONS_LEVEL};
 use crate::settings::{Configuration, NAMING_CONTEXTS_MAX};
 use crate::settings::{KnownSetting, SettingValue, Settings, SettingsRecord, UNIQUE, Unique};
 use crate::state::view::ReadView;
@@ -66,6 +66,10 @@ pub fn prepare_all(
                         let why = "password.rehash needs feature level 3: run \"bindery feature raise\" first";
                         return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
                     }
+                    if known.name == ACCESS_RULES && view.feature_level() < CONFORMANCE_LEVEL && names_options(value) {
+                        let why = "options in attrs= need feature level 3: run \"bindery feature raise\" first";
+                        return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
+                    }
                     if known.name == ID_RANGES && value != known.default && view.history.is_none() {
                         let why = "ids.ranges needs feature level 2: run \"bindery feature raise\" first";
                         return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
@@ -111,6 +115,12 @@ pub fn prepare_all(
         commands.push(prepare(identity, operation)?);
     }
     Ok((commands, settings))
+}
+
+/// Returns whether a rule names an attribute with options. Earlier releases would ignore the name.
+fn names_options(rules: &str) -> bool {
+    access::parse(rules)
+        .is_ok_and(|rules| rules.iter().flat_map(|rule| &rule.to.attributes).any(|name| name.contains(';')))
 }
 
 /// Checks again for duplicate values if the `unique` setting differs from `before`. If the check

@@ -1,6 +1,7 @@
 //! Modify (RFC 4511 4.6) with increment (RFC 4525).
 
 use crate::access::{self, Identity, Rights};
+use crate::change::admission;
 use crate::change::allocation::Allocation;
 use crate::change::batch::{self, Batch};
 use crate::change::context::Context;
@@ -44,7 +45,10 @@ pub fn prepare(view: &ReadView, identity: &Identity, request: ModifyRequest) -> 
     for (kind, description, mut values) in request.changes {
         validate::keep_names(&description, &mut values, view.schema());
         let change = Change { kind: kind as i32, attribute: Some(AttributeValues { description, values }) };
-        step(&change, view.schema())?;
+        let (op, known) = step(&change, view.schema())?;
+        if let Some(given) = change.attribute.as_ref().filter(|_| op != ModOp::Delete) {
+            admission::check_values(view, &known, &given.values)?;
+        }
         changes.push(change);
     }
     Ok(Command::new(identity, Operation::Modify(Modify { dn: request.dn, changes })))
@@ -78,7 +82,7 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, modify: Modify) -> Res
     let mut list = modifications(modify.changes, &batch.config.schema)?;
     let id = batch::find(batch, context, &name)?;
     let rights = batch.asker(&context.identity).on_id(id)?;
-    if list.iter().any(|step| !rights.rights(step.description.id).has(needed(step.op))) {
+    if list.iter().any(|step| !rights.on(&step.description).has(needed(step.op))) {
         return Err(access::no_access(CHANGE).into());
     }
     drop(rights);

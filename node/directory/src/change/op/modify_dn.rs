@@ -3,6 +3,7 @@
 //! Moving a subtree rewrites only its top entry, because names are stored relative to the parent.
 
 use crate::access::{self, Identity, Rights};
+use crate::change::admission;
 use crate::change::batch::{self, Batch};
 use crate::change::context::Context;
 use crate::change::recording::Changed;
@@ -47,7 +48,8 @@ pub fn prepare(view: &ReadView, identity: &Identity, request: ModifyDnRequest) -
     Name::parse(&request.dn, schema)?;
     let new_rdn = new_rdn(&request.new_rdn, schema)?.with_primary_names(schema).to_string();
     if let Some(superior) = &request.new_superior {
-        Name::parse(superior, schema)?;
+        let superior = Name::parse(superior, schema)?;
+        admission::check_parent(view, identity, || superior.norm)?;
     }
     let ModifyDnRequest { dn, delete_old_rdn, new_superior, .. } = request;
     Ok(Command::new(identity, Operation::ModifyDn(ModifyDn { dn, new_rdn, delete_old_rdn, new_superior })))

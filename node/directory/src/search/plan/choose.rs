@@ -198,6 +198,9 @@ impl Planner<'_> {
                 let Some(tree) = self.ready(attribute, IndexTypes::PRESENCE) else { return Ok(None) };
                 self.key(id, Kind::Presence, tree, &[], true).map(Some)
             }
+            Assertion::Certificate(_) | Assertion::Related { .. } => {
+                Ok(self.lookup(attribute, &Assertion::Present)?.map(Node::inexact))
+            }
             Assertion::Equality { rule, key } if attribute.equality == Some(*rule) => self.equal(attribute, key),
             Assertion::ObjectClass { class } => match self.schema.object_class_by_id(*class) {
                 Some(class) => self.equal(attribute, class.oid.as_bytes()),

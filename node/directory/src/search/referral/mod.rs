@@ -2,6 +2,7 @@
 
 mod uri;
 
+use crate::access::{Asker, Identity, Rights, Table};
 use crate::error::{DirectoryError, OpError};
 use crate::state::special::Special;
 use crate::state::view::ReadView;
@@ -10,6 +11,7 @@ use crate::tree::name::Name;
 use crate::tree::scope::Scope;
 use bindery_model::dn::Rdn;
 use bindery_model::entry_codec::StoredEntry;
+use bindery_store::View;
 
 impl ReadView {
     /// Returns the URIs of `entry` if it is a referral object.
@@ -20,7 +22,7 @@ impl ReadView {
 
     /// Returns the URIs to refer the client to if `dn` is at or below a referral object (RFC 4511
     /// 4.1.10). Returns `None` for an invalid DN, which the operation itself reports.
-    pub fn referral(&self, dn: &str) -> Result<Option<Vec<Vec<u8>>>, OpError> {
+    pub fn referral(&self, dn: &str, identity: &Identity) -> Result<Option<Vec<Vec<u8>>>, OpError> {
         if self.referrals()?.is_none() {
             return Ok(None);
         }
@@ -30,19 +32,43 @@ impl ReadView {
             Resolved::Missing { nearest, missing } => (nearest, missing),
             Resolved::Root => (None, 0),
         };
-        nearest.map_or(Ok(None), |id| self.referral_of(id, &name.dn.rdns()[..missing])).map_err(OpError::from)
+        nearest
+            .map_or(Ok(None), |id| self.referral_of(id, &name.dn.rdns()[..missing], None, &self.asker(identity)))
+            .map_err(OpError::from)
     }
 
     /// Returns the URIs to refer the client to if entry `id` is a referral object. `below` holds
-    /// the RDNs of the target relative to that entry.
-    pub(crate) fn referral_of(&self, id: u64, below: &[Rdn]) -> Result<Option<Vec<Vec<u8>>>, DirectoryError> {
+    /// the RDNs of the target relative to that entry, and `scope` is set for a search. To a client
+    /// that may not see the URIs, the object is an ordinary entry.
+    pub(crate) fn referral_of(
+        &self,
+        id: u64,
+        below: &[Rdn],
+        scope: Option<Scope>,
+        asker: &Asker<'_, View>,
+    ) -> Result<Option<Vec<Vec<u8>>>, DirectoryError> {
         let Some(referrals) = self.referrals()? else { return Ok(None) };
         if referrals.ids.as_ref().is_some_and(|ids| !ids.contains(id)) {
             return Ok(None);
         }
         let uris = self.with_entry(id, |entry| self.referral_uris(id, &entry, referrals))?.flatten();
-        Ok(uris.map(|uris| uris.iter().map(|one| uri::for_target(one, below)).collect()))
+        let Some(uris) = uris else { return Ok(None) };
+        let rights = asker.on_id(id)?;
+        if !is_visible(referrals, &rights) {
+            return Ok(None);
+        }
+        let dn = self.dn_of(id)?.unwrap_or_default();
+        let rewrite = |one: &Vec<u8>| match scope {
+            Some(scope) => uri::for_base(one, &dn, below, scope),
+            None => uri::for_target(one, below),
+        };
+        Ok(Some(uris.iter().map(rewrite).collect()))
     }
+}
+
+/// Returns whether a client with these rights may learn where a referral object leads.
+pub(crate) fn is_visible(referrals: &Special, rights: &Table) -> bool {
+    rights.discloses_entry() && rights.variants(referrals.mark).all(|own| own.has(Rights::READ))
 }
 
 /// Returns the continuation URIs for a search that has reached the referral object `dn`.

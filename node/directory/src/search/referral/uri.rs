@@ -1,6 +1,7 @@
 //! Rewrites the URIs of a referral object, so that a client can follow them without knowing where
 //! the object is.
 
+use crate::tree::scope::Scope;
 use bindery_model::dn::Rdn;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
@@ -50,6 +51,29 @@ pub(super) fn for_target(uri: &[u8], below: &[Rdn]) -> Vec<u8> {
         }
         _ => uri.to_vec(),
     }
+}
+
+/// Builds the URI for a search whose base is at or below the referral object `dn`. It states the
+/// base and the scope (RFC 4511 4.1.10). As in slapd, a scope or filter in `uri` is kept.
+pub(super) fn for_base(uri: &[u8], dn: &str, below: &[Rdn], scope: Scope) -> Vec<u8> {
+    let Some((server, name)) = parts(uri) else { return uri.to_vec() };
+    let mut base: String = below.iter().map(|rdn| format!("{rdn},")).collect();
+    if name.is_empty() {
+        base.push_str(dn);
+    }
+    let text = String::from_utf8_lossy(uri);
+    // The attributes, the scope, the filter and the extensions.
+    let mut fields: Vec<&str> = text.split('?').skip(1).collect();
+    fields.resize(fields.len().max(2), "");
+    if fields[1].is_empty() {
+        fields[1] = match scope {
+            Scope::Base => "base",
+            Scope::OneLevel => "one",
+            Scope::Subtree => "sub",
+            Scope::Subordinates => "subordinate",
+        };
+    }
+    format!("{server}/{}{name}?{}", percent_encode(base.as_bytes(), ESCAPED), fields.join("?")).into_bytes()
 }
 
 /// Builds the continuation URI for the referral object `dn` (RFC 4511 4.5.3).

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use crate::entry::{AttributeDescription, Entry};
 use crate::entry_codec::{StoredEntry, encode};
-use crate::filter::{AttributeTest, EntryValues, Filter, MAX_DEPTH, ResolvedFilter, Tri};
+use crate::filter::{AttributeTest, EntryValues, Filter, MAX_DEPTH, ResolvedFilter, Tri, WideFilter};
 use crate::schema::{AttrId, Schema};
 
 /// Returns a shared schema, because parsing it is slow.
@@ -41,6 +41,12 @@ fn evaluate(schema: &Schema, entry: &Entry, filter: &str) -> Tri {
     let stored = StoredEntry::parse(&bytes).unwrap();
     let result = resolved.evaluate(schema, &stored);
     assert_eq!(resolved.evaluate(schema, entry), result, "{filter}");
+    // Repeating a filter makes it wide and does not change its outcome.
+    for repeated in [ResolvedFilter::Or(vec![resolved.clone(); 8]), ResolvedFilter::And(vec![resolved; 8])] {
+        if let Some(wide) = WideFilter::new(&repeated, &[]) {
+            assert_eq!(wide.evaluate_within(schema, &stored, &mut { u64::MAX }), Some(result), "{filter}");
+        }
+    }
     result
 }
 
@@ -312,7 +318,7 @@ impl EntryValues for Wrapped<'_> {
         self.dn.iter().any(|(id, value)| visit(*id, value.as_bytes()))
     }
 
-    fn is_readable(&self, id: AttrId) -> bool {
+    fn is_readable(&self, id: AttrId, _options: &[String]) -> bool {
         id != self.hidden
     }
 }

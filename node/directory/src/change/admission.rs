@@ -1,0 +1,60 @@
+//! Checks of what clients write. Only the node that receives the request makes them.
+//!
+//! Apply and loads are more lenient, because logs and dumps of the first release may contain what
+//! is refused here. For the same reason, clients can always delete such values.
+
+use crate::access::{Identity, Rights};
+use crate::error::{OpError, OpErrorKind};
+use crate::settings::ATTRIBUTE_OPTIONS;
+use crate::state::view::ReadView;
+use crate::tree::description::attribute_type;
+use crate::tree::dit::{self, Resolved};
+use bindery_model::dn::NormDn;
+use bindery_model::entry::AttributeDescription;
+
+/// Refuses to store values under an unknown option (RFC 4512 2.5), and malformed certificates.
+pub(crate) fn check_values(
+    view: &ReadView,
+    description: &AttributeDescription,
+    values: &[Vec<u8>],
+) -> Result<(), OpError> {
+    let attribute = attribute_type(description, view.schema())?;
+    let name = attribute.name();
+    if !values.is_empty()
+        && let Some(option) = description.options.iter().find(|option| !view.settings().allows_option(option))
+    {
+        let why = match option.ends_with('-') {
+            true => "is a range, which only searches can use".to_owned(),
+            false => format!("is not known; `bindery config set {ATTRIBUTE_OPTIONS}` can allow it"),
+        };
+        return Err(OpError::new(
+            OpErrorKind::UndefinedAttributeType,
+            format!("attribute {name}: the option {option} {why}"),
+        ));
+    }
+    for (index, value) in values.iter().enumerate() {
+        attribute.syntax.validate_x509(value).map_err(|error| {
+            OpError::new(OpErrorKind::InvalidAttributeSyntax, format!("attribute {name}, value {}: {error}", index + 1))
+        })?;
+    }
+    Ok(())
+}
+
+/// Refuses an alias as the parent of an entry (RFC 4512 2.6). Most directories have no aliases, and
+/// then `parent` is not called.
+pub(crate) fn check_parent(
+    view: &ReadView,
+    identity: &Identity,
+    parent: impl FnOnce() -> NormDn,
+) -> Result<(), OpError> {
+    let Some(aliases) = view.aliases()? else { return Ok(()) };
+    if let Resolved::Found { id } = dit::resolve(&view.store, view.settings().naming_contexts(), &parent())?
+        && view.aliased(aliases, id)?.is_some()
+        // Apply refuses other clients, without telling them what the parent is.
+        && view.asker(identity).on_id(id)?.children.has(Rights::ADD)
+    {
+        let why = "the parent is an alias, which cannot have children: use the DN of the entry that it names";
+        return Err(OpError::new(OpErrorKind::AliasProblem, why));
+    }
+    Ok(())
+}

@@ -1,0 +1,119 @@
+//! Compare (RFC 4511 4.10).
+
+use super::lookup::no_rights;
+use super::virtuals::Virtuals;
+use crate::access::{Asker, Granted, Identity, Rights};
+use crate::error::{DirectoryError, OpError, OpErrorKind};
+use crate::state::view::ReadView;
+use crate::tree::description::{attribute_type, parse_description};
+use crate::tree::tables::{self, ID2ENTRY};
+use crate::tree::{out_of_line, stored};
+use bindery_model::entry::{AttributeDescription, Entry};
+use bindery_model::matching::{CertificateId, MatchingRule};
+use bindery_store::View;
+
+impl ReadView {
+    /// Compares `value` with the values of `description` in the entry `name`.
+    ///
+    /// # Errors
+    /// Returns `NoSuchAttribute` if the attribute is absent or may not be compared,
+    /// `InappropriateMatching` if it has no equality rule, and `InsufficientAccess` if no rule
+    /// grants `identity` anything. Also returns `UndefinedAttributeType`, `InvalidAttributeSyntax`
+    /// and the errors of [`ReadView::locate`].
+    pub fn compare(&self, name: &str, description: &str, value: &[u8], identity: &Identity) -> Result<bool, OpError> {
+        let (asker, schema) = (self.asker(identity), &*self.config.schema);
+        let description = parse_description(description, schema);
+        let (id, rights) = self.compared_entry(name, description.as_ref().ok(), &asker)?;
+        let description = description?;
+        let attribute = attribute_type(&description, schema)?;
+        // Copy the entry, because out-of-line values and groups are read from other pages.
+        let bytes =
+            self.store.get_vec(ID2ENTRY, &tables::id_key(id)).map_err(DirectoryError::from)?.unwrap_or_default();
+        let entry = stored::parse(id, &bytes)?;
+        if Some(attribute.id) == schema.object_class_attribute()
+            && rights.rights(attribute.id).has(Rights::COMPARE)
+            && let Some(class) = schema.object_class_id(value.trim_ascii())
+        {
+            // Superclasses are implied (RFC 4512 3.3).
+            return Ok(schema.expand_object_classes(entry.values_of(attribute.id)).contains(&class));
+        }
+        let rule = attribute.equality.ok_or_else(|| {
+            let why = format!("attribute {} has no equality rule", attribute.name());
+            OpError::new(OpErrorKind::InappropriateMatching, why)
+        })?;
+        let certificate =
+            (rule == MatchingRule::CertificateExactMatch).then(|| CertificateId::parse(value, schema)).flatten();
+        let wanted = match certificate {
+            Some(_) => Vec::new(),
+            None => rule
+                .normalize_assertion(value, schema)
+                .map_err(|error| OpError::new(OpErrorKind::InvalidAttributeSyntax, error.to_string()))?,
+        };
+        let is_equal = |own: &[u8]| match &certificate {
+            Some(certificate) => certificate.matches(own),
+            None => rule.normalize(own, schema).is_ok_and(|own| own == wanted),
+        };
+        let virtuals = Virtuals::of(schema);
+        let groups = self.groups(&asker).filter(|_| description.options.is_empty());
+        let inherits = description.options.is_empty() && !self.collections()?.is_empty();
+        let mut inherited = if inherits { self.inherited(name, &entry)? } else { Entry::new() };
+        inherited.attributes.retain(|own| rights.on(&own.description).has(Rights::COMPARE));
+        let (mut found, mut equal) = (false, false);
+        for &subtype in schema.subtypes(attribute.id) {
+            if !rights.with_options(subtype, &description.options).has(Rights::COMPARE) {
+                continue;
+            }
+            if let Some(kind) = virtuals.get(subtype) {
+                found = true;
+                equal |= is_equal(&kind.value(&self.store, id, &self.dn_of(id)?.unwrap_or_default())?);
+                continue;
+            }
+            if let Some(groups) = &groups {
+                if subtype == groups.source.rules.member_of {
+                    let direct = groups.of_id(id)?;
+                    found |= !direct.is_empty();
+                    equal |= groups.find(&wanted)?.is_some_and(|group| direct.contains(&group));
+                    continue;
+                }
+                if subtype == groups.source.rules.member && !groups.urls(id)?.is_empty() {
+                    found = true;
+                    equal |= groups.find(&wanted)?.map_or(Ok(false), |member| groups.selects(id, member))?;
+                }
+            }
+            found |= inherited.has(subtype);
+            equal |= inherited.values_of(subtype).any(is_equal);
+            let named = entry.attribute(subtype).filter(|own| own.has_options(&description.options));
+            for own in named.filter(|own| rights.on(&own.description()).has(Rights::COMPARE)) {
+                found = true;
+                equal |= match own.out_of_line() {
+                    None => own.values().any(is_equal),
+                    Some(_) if certificate.is_some() => out_of_line::any_of(&self.store, id, &own, is_equal)?,
+                    Some(_) => out_of_line::any_equal(&self.store, id, &own, (rule, &wanted[..]), schema, |_| true)?,
+                };
+            }
+        }
+        let absent =
+            || OpError::new(OpErrorKind::NoSuchAttribute, format!("no attribute {} in {name}", attribute.name()));
+        if found { Ok(equal) } else { Err(absent()) }
+    }
+
+    /// Finds the entry to compare. The right to compare the attribute is enough (slapd.access(5),
+    /// "Operation requirements"). Without it, a hidden entry looks like a missing one.
+    fn compared_entry<'a>(
+        &self,
+        name: &str,
+        description: Option<&AttributeDescription>,
+        asker: &Asker<'a, View>,
+    ) -> Result<(u64, Granted<'a>), OpError> {
+        if let (Ok(id), Some(description)) = (self.locate(name, asker.identity()), description) {
+            let rights = asker.on_id(id)?;
+            if rights.on(description).has(Rights::COMPARE) {
+                return Ok((id, rights));
+            }
+        }
+        if !asker.may_anywhere(Rights::ALL) {
+            return Err(no_rights(&self.config.settings, asker.identity()));
+        }
+        self.known(name, asker)
+    }
+}

@@ -1,0 +1,44 @@
+//! Gives each DN and object class one spelling in answers, because clients compare them as strings.
+//!
+//! Entries keep the spelling in which they were loaded. Changing it on the way out also covers
+//! existing data, and leaves dumps equal to their input. Nearly all values are only scanned.
+
+use crate::state::view::ReadView;
+use bindery_model::dn::Dn;
+use bindery_model::matching::MatchingRule;
+use bindery_model::schema::AttributeType;
+use bindery_model::syntax::Syntax;
+use std::borrow::Cow;
+
+impl ReadView {
+    /// Returns `dn` as clients see it.
+    pub fn spelled<'a>(&self, dn: &'a str) -> Cow<'a, str> {
+        self.respelled_dn(dn.as_bytes()).map_or(Cow::Borrowed(dn), Cow::Owned)
+    }
+
+    /// Returns `None` if clients see `dn` unchanged.
+    fn respelled_dn(&self, dn: &[u8]) -> Option<String> {
+        Dn::respelled(dn, self.config.settings.in_force().escape, &self.config.schema)
+    }
+
+    /// Returns whether [`Self::respelled`] can change values of this attribute.
+    pub(super) fn respells(&self, attribute: &AttributeType) -> bool {
+        attribute.syntax.is_dn_valued() || Some(attribute.id) == self.config.schema.object_class_attribute()
+    }
+
+    /// Returns `None` if clients see `value` unchanged.
+    pub(super) fn respelled(&self, attribute: &AttributeType, value: &[u8]) -> Option<Vec<u8>> {
+        match attribute.syntax {
+            Syntax::DistinguishedName => self.respelled_dn(value).map(String::into_bytes),
+            Syntax::NameAndOptionalUid => {
+                let (dn, uid) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
+                Some([self.respelled_dn(dn)?.as_bytes(), uid].concat())
+            }
+            _ if self.respells(attribute) => {
+                let name = self.config.schema.object_class(value)?.name().as_bytes();
+                (name != value).then(|| name.to_vec())
+            }
+            _ => None,
+        }
+    }
+}
