@@ -1,8 +1,9 @@
-//! Runs `deploy/compose.yaml` in real containers, through its first start and machine failures.
+//! Runs the Compose files of `deploy/` in real containers, through first starts and failures.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -44,12 +45,13 @@ impl Project {
     /// Builds the image and copies `compose.yaml`, substituting free ports.
     fn new(program: Vec<&'static str>) -> Project {
         let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
-        let built = Command::new(deploy.join("image")).arg(IMAGE).output().expect("deploy/image runs");
-        assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+        static BUILD: Once = Once::new();
+        BUILD.call_once(|| drop(succeeded(Command::new(deploy.join("image")).arg(IMAGE))));
         let directory = tempfile::Builder::new().prefix("bindery-containers-").tempdir().expect("temporary directory");
         for folder in ["schema", "ldif"] {
             std::fs::create_dir(directory.path().join(folder)).expect("created");
         }
+        std::fs::copy(deploy.join("upgrade"), directory.path().join("upgrade")).expect("copied");
         let mut text = std::fs::read_to_string(deploy.join("compose.yaml")).expect("compose.yaml");
         let ports: Vec<(u16, u16)> = (0..5).map(|_| (free_port(), free_port())).collect();
         for (i, (ldap, ldaps)) in (0..).zip(&ports) {
@@ -97,11 +99,15 @@ impl Project {
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(self.program[0]);
+        let mut command = self.in_folder(self.program[0]);
+        command.args(&self.program[1..]).args(arguments);
         command
-            .args(&self.program[1..])
-            .args(["-p", &self.name])
-            .args(arguments)
+    }
+
+    fn in_folder(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        command
+            .env("COMPOSE_PROJECT_NAME", &self.name)
             .current_dir(self.directory.path())
             .env("BINDERY_IMAGE", IMAGE)
             .env("BINDERY_MEMORY", "160MiB")
@@ -243,6 +249,70 @@ fn docker(arguments: &[&str]) -> String {
     succeeded(Command::new("docker").args(arguments))
 }
 
+/// Checks that no container of the project has privileges, endless logs or an anonymous volume.
+fn assert_confined(project: &Project) {
+    let containers = docker(&["ps", "-aq", "--filter", &format!("label=com.docker.compose.project={}", project.name)]);
+    assert!(!containers.is_empty());
+    for container in containers.lines() {
+        let found: serde_json::Value = serde_json::from_str(&docker(&["inspect", container])).expect("JSON");
+        let host = &found[0]["HostConfig"];
+        assert!(host["ReadonlyRootfs"] == true && host["CapDrop"][0] == "ALL", "{host}");
+        assert_eq!(host["SecurityOpt"][0], "no-new-privileges:true");
+        assert!(host["LogConfig"]["Config"]["max-size"].is_string(), "{host}");
+        for mount in found[0]["Mounts"].as_array().expect("mounts") {
+            assert!(mount["Name"].as_str().is_none_or(|name| name.starts_with(&project.name)), "{mount}");
+        }
+    }
+}
+
+/// Three projects with a loopback address each stand for three machines.
+#[test]
+fn u110_one_node_per_machine_survives_the_loss_of_a_machine() {
+    let program = match compose_program() {
+        Ok(program) => program,
+        Err(why) => return println!("skipped: {why}"),
+    };
+    if !rustix::process::geteuid().is_root() {
+        return println!("skipped: only root can hand the certificates to the container's user");
+    }
+    let [high, low] = free_port().to_be_bytes();
+    let address = |node: usize| format!("127.{high}.{low}.{node}");
+    let nodes = [1, 2, 3].map(|node| format!("node{node}={}", address(node)));
+    let desk = tempfile::tempdir().expect("temporary directory");
+    let mut init = Command::new(bindery_tests::process::binary());
+    init.args(["certs", "init", "certs", "--admin-password", "admin-password", "--owner", "65532"]);
+    succeeded(init.args(&nodes).current_dir(&desk));
+    let peers = nodes.map(|node| node + ":17389").join(",");
+    let machines = [1, 2, 3].map(|node| {
+        let project = Project::new(program.clone());
+        let settings = format!("BINDERY_ID=node{node}\nBINDERY_PEERS={peers}\nBINDERY_ADDRESS={}\n", address(node));
+        std::fs::write(project.file(".env"), settings).expect("written");
+        std::fs::write(project.file("compose.yaml"), include_str!("../../deploy/bindery-node/compose.yaml"))
+            .expect("written");
+        std::fs::rename(desk.path().join(format!("certs/node{node}")), project.file("certs")).expect("moved");
+        project.compose(&["up", "-d"]);
+        project
+    });
+    let retry = |node: usize, tool: &str, arguments: &[&str], input: &str, results: &[i32]| {
+        let mut client = Command::new(tool);
+        client.args(["-x", "-H", &format!("ldaps://{}:1636", address(node)), "-D", ADMIN_DN, "-y", "admin-password"]);
+        client.args(arguments).env("LDAPTLS_CACERT", "certs/ca.crt").current_dir(&desk);
+        let end = Instant::now() + Duration::from_secs(60);
+        while !fed(&mut client, input.as_bytes()).status.code().is_some_and(|code| results.contains(&code)) {
+            assert!(Instant::now() < end, "{client:?}\n{}", machines[node - 1].compose(&["logs", "--tail", "40"]));
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    };
+    (1..=3).for_each(|node| retry(node, "ldapwhoami", &[], "", &[0]));
+    assert_confined(&machines[0]);
+
+    machines[0].compose(&["down", "--volumes", "--timeout", "0"]);
+    // 68 means that an attempt with an unknown outcome has added the entry.
+    retry(2, "ldapadd", &[], &format!("dn: {SUFFIX}\nobjectClass: domain\n"), &[0, 68]);
+    machines[0].compose(&["up", "-d"]);
+    retry(1, "ldapsearch", &["-b", SUFFIX], "", &[0]);
+}
+
 #[test]
 fn a_cluster_comes_up_by_itself_and_heals() {
     let program = match compose_program() {
@@ -322,12 +392,16 @@ fn the_operations_in_the_readme_work() {
     project.wait_whole(&[1, 2, 3], Duration::from_secs(120));
     project.finds(1, "user.42");
 
-    // Rolling upgrade: recreate one container at a time, keeping its volume.
-    for node in 1..=3 {
-        project.compose(&["up", "-d", "--no-deps", "--force-recreate", &format!("node{node}")]);
-        project.wait_whole(&[1, 2, 3], Duration::from_secs(60));
-        project.add(node % 3 + 1, &format!("during-{node}"));
-    }
+    assert_confined(&project);
+
+    // Rolling upgrade. A changed setting makes Compose recreate the containers, as an image does.
+    project.add(1, "during-2");
+    let before = project.compose(&["ps", "-q", "node1", "node2", "node3"]);
+    project.edit("x-environment: &environment\n", "x-environment: &environment\n  BINDERY_LOG__LEVEL: info\n");
+    succeeded(project.in_folder("sh").args(["upgrade", "0"]));
+    assert!(project.compose(&["ps", "-q"]).lines().all(|container| !before.contains(container)));
+    project.wait_whole(&[1, 2, 3], Duration::from_secs(60));
+    project.add(1, "during-3");
     let raised = project.bindery(2, &["feature", "raise"]);
     assert!(raised.status.success(), "{}", String::from_utf8_lossy(&raised.stderr));
 

@@ -57,12 +57,14 @@ fn the_alert_rules_pass_promtool() {
 }
 
 #[test]
-fn every_alert_is_explained() {
+fn every_alert_is_explained_and_tested() {
+    let cases = std::fs::read_to_string(monitoring().join("alerts_test.yml")).expect("cases");
     let rules = std::fs::read_to_string(monitoring().join("alerts.yml")).expect("rules");
     let readme = std::fs::read_to_string(monitoring().join("../README.md")).expect("README");
     let table: String = readme.lines().filter(|line| line.starts_with("| Bindery")).collect();
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(table.contains(alert), "deploy/README.md does not say what to do about {alert}");
+        assert!(cases.contains(&format!("alertname: {alert}\n")), "alerts_test.yml never makes {alert} fire");
     }
 }
 
