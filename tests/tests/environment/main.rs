@@ -1,5 +1,6 @@
 //! Tests that a node stays up when its environment misbehaves: networks, disks, peers and clients.
 
+mod authority;
 mod clients;
 mod peers;
 mod raft_log;

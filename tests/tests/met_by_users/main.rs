@@ -6,6 +6,7 @@ mod admission;
 mod connections;
 mod consensus;
 mod damage;
+mod deployment;
 mod environment;
 mod first_start;
 mod logins;
