@@ -5,7 +5,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bindery_ctl::dump::DumpArgs;
+use bindery_ctl::dump::{DumpArgs, Sink};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::{Applied, Directory, DirectoryOptions, Walk};
 use bindery_model::filter::Filter;
@@ -41,10 +41,36 @@ impl Drop for Scratch {
     }
 }
 
+/// An output that notices when its reader leaves, as `head` does.
+struct Output<'a> {
+    sink: &'a mut Sink,
+    is_closed: bool,
+}
+
+impl Output<'_> {
+    fn watch<T>(&mut self, result: std::io::Result<T>) -> std::io::Result<T> {
+        let is_stdout = matches!(self.sink, Sink::Stdout);
+        result.inspect_err(|error| self.is_closed = is_stdout && error.kind() == std::io::ErrorKind::BrokenPipe)
+    }
+}
+
+impl Write for Output<'_> {
+    fn write(&mut self, data: &[u8]) -> std::io::Result<usize> {
+        let written = self.sink.write(data);
+        self.watch(written)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        let flushed = self.sink.flush();
+        self.watch(flushed)
+    }
+}
+
 /// Writes the selected entries as LDIF and returns the exit status.
 pub fn main(args: &DumpArgs) -> u8 {
     match dump(args) {
-        Ok(entries) => {
+        Ok(None) => EXIT_DONE,
+        Ok(Some(entries)) => {
             args.tell(entries);
             EXIT_DONE
         }
@@ -55,7 +81,8 @@ pub fn main(args: &DumpArgs) -> u8 {
     }
 }
 
-fn dump(args: &DumpArgs) -> Result<u64, AnyError> {
+/// Returns the number of entries, or `None` if nobody reads them any more.
+fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
     let backup = args.from.as_deref().ok_or("no backup file was given")?;
     let filter = match args.filter.as_str() {
         "" => None,
@@ -72,10 +99,15 @@ fn dump(args: &DumpArgs) -> Result<u64, AnyError> {
     let view = directory.view();
     let walk = Walk::new(view.clone(), &args.base)?;
     let mut sink = args.sink()?;
-    let mut writer = Writer::new(BufWriter::with_capacity(CHUNK_BYTES, &mut sink));
-    let entries = admin::write_ldif(&view, walk, filter.as_ref(), &mut writer)?;
+    let mut writer = Writer::new(BufWriter::with_capacity(CHUNK_BYTES, Output { sink: &mut sink, is_closed: false }))
+        .wrapping(!args.no_wrap);
+    let entries = admin::write_ldif(&view, walk, filter.as_ref(), &mut writer);
+    if writer.get_mut().get_ref().is_closed {
+        return Ok(None);
+    }
+    let entries = entries?;
     writer.get_mut().flush()?;
     drop(writer);
     sink.finish()?;
-    Ok(entries)
+    Ok(Some(entries))
 }

@@ -30,13 +30,16 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay after a failed load, during which the operator can correct the file.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
+/// The endings of the files to load. A zip archive gets an error instead of being ignored.
+const ENDINGS: [&str; 6] = [".ldif", ".ldif.gz", ".ldif.zst", ".ldif.xz", ".ldif.bz2", ".ldif.zip"];
+
 /// Lists the LDIF files in `folder`, sorted by name.
 pub fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let is_ldif = [".ldif", ".ldif.gz", ".ldif.zst"].iter().any(|end| name.ends_with(end));
+        let is_ldif = ENDINGS.iter().any(|end| name.to_ascii_lowercase().ends_with(end));
         if is_ldif && !name.starts_with('.') && path.is_file() {
             files.push(path);
         }
@@ -109,7 +112,7 @@ async fn load_all(data: &Path, folder: Option<&Path>, writes: &Writes) -> Result
         let path = file.clone();
         let clear_passwords = tokio::task::spawn_blocking(move || count_clear_passwords(&path)).await.ok().flatten();
         tracing::info!(clear_passwords, "bootstrap.ldif_dir: loading {name}");
-        let report = Report::new(&file);
+        let report = Report::for_log(&file);
         let mut loading = std::pin::pin!(load(&connect, &file, LoadOptions::initial(), &report));
         let summary = loop {
             match tokio::time::timeout(PROGRESS_INTERVAL, &mut loading).await {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use bindery_proto::admin::{DumpReply, DumpRequest, dump_reply};
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 
 use super::receive::{Part, Source};
 pub use super::sink::Sink;
@@ -33,14 +34,27 @@ pub struct DumpArgs {
     #[arg(long, value_name = "FILTER", default_value = "", hide_default_value = true)]
     pub filter: String,
     /// Output file, which appears only once it is complete [default: standard output]
-    #[arg(short = 'o', long = "out", value_name = "FILE")]
+    #[arg(short = 'o', long = "out", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(not_a_format))]
     out: Option<PathBuf>,
+    /// Do not fold long lines, so that grep and sed see whole values
+    #[arg(long)]
+    pub no_wrap: bool,
     /// Export this node's data even without a quorum; acknowledged writes may be missing
     #[arg(long, conflicts_with = "from")]
     local: bool,
     /// Read a backup instead of a running node, to recover lost entries; unpacks it in TMPDIR
     #[arg(long, value_name = "BACKUP")]
     pub from: Option<PathBuf>,
+}
+
+/// Refuses the values that `-o` has in other commands, where it selects the format.
+fn not_a_format(path: PathBuf) -> Result<PathBuf, String> {
+    match path.to_str() {
+        Some(name @ ("json" | "table")) => {
+            Err(format!("a dump is always LDIF, and -o names its file; write ./{name} for a file of that name"))
+        }
+        _ => Ok(path),
+    }
 }
 
 impl DumpArgs {
@@ -62,7 +76,8 @@ impl DumpArgs {
 
 pub(crate) async fn run(args: DumpArgs) -> Result<(), CtlError> {
     let mut connection = args.connect.connect().await?;
-    let request = DumpRequest { base: args.base.clone(), filter: args.filter.clone(), local: args.local };
+    let request =
+        DumpRequest { base: args.base.clone(), filter: args.filter.clone(), local: args.local, no_wrap: args.no_wrap };
     let replies = connection.open(request, Client::dump).await?;
     let source = Source { what: "dump", target: &connection.target, timeout: connection.timeout };
     let part = |reply: DumpReply| match reply.message {
@@ -71,6 +86,9 @@ pub(crate) async fn run(args: DumpArgs) -> Result<(), CtlError> {
         None => Part::Unknown,
     };
     let summary = source.receive(replies, args.sink()?, part).await?;
+    if args.no_wrap && !summary.no_wrap {
+        return Err(CtlError::Refused("the lines are folded, because this node is too old for --no-wrap".to_owned()));
+    }
     args.tell(summary.entries);
     Ok(())
 }

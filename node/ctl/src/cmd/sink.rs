@@ -24,7 +24,10 @@ impl Sink {
     /// Opens `path`, or standard output if `path` is "-" or `None`.
     pub fn open(path: Option<&Path>) -> Result<Sink, CtlError> {
         use std::os::unix::fs::OpenOptionsExt;
-        let Some(path) = path.filter(|path| path.as_os_str() != "-") else { return Ok(Sink::Stdout) };
+        let Some(path) = path.filter(|path| path.as_os_str() != "-") else {
+            protect_redirected_output();
+            return Ok(Sink::Stdout);
+        };
         if std::fs::metadata(path).is_ok_and(|present| !present.is_file() && !present.is_dir()) {
             let file = std::fs::OpenOptions::new().write(true).open(path);
             let file = file.map_err(|error| CtlError::file(path, &error))?;
@@ -70,6 +73,18 @@ impl Sink {
                 }
             }
         }
+    }
+}
+
+/// Gives mode 0600 to a file that the shell has just created for standard output.
+fn protect_redirected_output() {
+    use rustix::fs::{FileType, Mode, fchmod, fstat};
+    let stdout = std::io::stdout();
+    if fstat(&stdout)
+        .is_ok_and(|file| FileType::from_raw_mode(file.st_mode) == FileType::RegularFile && file.st_size == 0)
+    {
+        // This fails for another user's file, whose owner has then chosen the mode.
+        let _ = fchmod(&stdout, Mode::RUSR | Mode::WUSR);
     }
 }
 

@@ -239,7 +239,6 @@ fn slapcat_output_loads_unchanged() {
 #[test]
 fn writer_folds_at_76_columns_and_encodes_what_is_not_safe() {
     let mut writer = Writer::new(Vec::new());
-    writer.version().unwrap();
     let long = "x".repeat(200);
     let cases: [(&str, &[u8]); 8] = [
         ("cn", b"plain"),

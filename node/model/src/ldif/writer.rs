@@ -1,4 +1,4 @@
-//! Writes LDIF deterministically.
+//! Writes LDIF deterministically. There is no version line, because slapadd rejects it.
 
 use std::io::{self, Write};
 
@@ -16,16 +16,17 @@ pub struct Writer<W> {
     output: W,
     /// Buffer for the current line, before folding.
     line: Vec<u8>,
+    wraps: bool,
 }
 
 impl<W: Write> Writer<W> {
     pub fn new(output: W) -> Self {
-        Self { output, line: Vec::new() }
+        Self { output, line: Vec::new(), wraps: true }
     }
 
-    /// Writes `version: 1`. Call this before the first record.
-    pub fn version(&mut self) -> io::Result<()> {
-        self.output.write_all(b"version: 1\n\n")
+    /// Sets whether long lines are folded, which is the default.
+    pub fn wrapping(self, wraps: bool) -> Self {
+        Self { wraps, ..self }
     }
 
     /// Begins a record.
@@ -80,7 +81,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn fold(&mut self) -> io::Result<()> {
-        if self.line.len() <= LINE_COLUMNS {
+        if self.line.len() <= LINE_COLUMNS || !self.wraps {
             self.line.push(b'\n');
             return self.output.write_all(&self.line);
         }
@@ -94,9 +95,10 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Returns whether the value is a `SAFE-STRING` (RFC 2849) without white space at its ends.
+/// Returns whether the value is a `SAFE-STRING` (RFC 2849) without white space at its ends,
+/// and without characters that would control a terminal.
 fn is_safe_string(value: &[u8]) -> bool {
-    let safe_start = value.first().is_none_or(|byte| !matches!(byte, b' ' | b'\t' | 0x0b | 0x0c | b':' | b'<'));
+    let safe_start = value.first().is_none_or(|byte| !matches!(byte, b' ' | b'\t' | b':' | b'<'));
     let safe_end = !matches!(value.last(), Some(b' ' | b'\t'));
-    safe_start && safe_end && value.iter().all(|byte| !matches!(byte, 0 | b'\n' | b'\r' | 0x80..))
+    safe_start && safe_end && value.iter().all(|byte| matches!(byte, b'\t' | b' '..=b'~'))
 }

@@ -35,7 +35,7 @@ pub fn start(view: ReadView, request: DumpRequest) -> Result<ReceiverStream<Resu
     let walk = Walk::new(view.clone(), &request.base).map_err(convert::of_refusal)?;
     let (replies, stream) = mpsc::channel(CHUNK_QUEUE_LEN);
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = run(&view, walk, filter.as_ref(), &replies) {
+        if let Err(error) = run(&view, walk, filter.as_ref(), request.no_wrap, &replies) {
             tracing::error!("dump: {error}");
             stream::send(&replies, Err(convert::of_refusal(error)));
         }
@@ -77,14 +77,15 @@ impl Write for Chunks<'_> {
 }
 
 /// Sends the entries and a summary. Returns `Ok` early if the client stops reading.
-fn run(view: &ReadView, walk: Walk, filter: Option<&Filter>, replies: &Replies) -> Result<(), OpError> {
-    let mut writer = Writer::new(Chunks { data: Vec::with_capacity(CHUNK_BYTES * 2), replies, gone: false });
+fn run(view: &ReadView, walk: Walk, filter: Option<&Filter>, no_wrap: bool, replies: &Replies) -> Result<(), OpError> {
+    let mut writer =
+        Writer::new(Chunks { data: Vec::with_capacity(CHUNK_BYTES * 2), replies, gone: false }).wrapping(!no_wrap);
     let entries = match write_all(view, walk, filter, &mut writer) {
         Ok(entries) => entries,
         Err(_) if writer.get_mut().gone => return Ok(()),
         Err(error) => return Err(error),
     };
-    let summary = DumpSummary { entries, applied: Some(view.applied_index()) };
+    let summary = DumpSummary { entries, no_wrap, applied: Some(view.applied_index()) };
     stream::send(replies, Ok(DumpReply { message: Some(dump_reply::Message::Summary(summary)) }));
     Ok(())
 }
@@ -96,7 +97,6 @@ pub fn write_all(
     filter: Option<&Filter>,
     writer: &mut Writer<impl Write>,
 ) -> Result<u64, OpError> {
-    writer.version().map_err(failed)?;
     let mut entries = 0;
     let mut skipped = 0;
     loop {

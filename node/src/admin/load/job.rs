@@ -1,6 +1,7 @@
 //! The options of a load, and the context that its stages share.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bindery_ctl::load::CLEAR_PASSWORDS_DEFAULT_MAX;
 use bindery_directory::ReadLevel;
@@ -10,13 +11,19 @@ use bindery_proto::admin::{ClearPasswords, Existing, LoadBegin};
 use tonic::Status;
 
 use super::progress::{Counters, Replies};
+use super::rebase::Rebase;
 use crate::admin::shared::Shared;
+
+/// How long a load waits for a new cluster to form. Its nodes are usually started together.
+const FORMING_TIMEOUT: Duration = Duration::from_secs(30);
+const FORMING_POLL: Duration = Duration::from_millis(50);
 
 /// The context of a running load.
 #[derive(Clone)]
 pub struct Job {
     pub shared: Arc<Shared>,
     pub options: Options,
+    pub rebase: Option<Rebase>,
     /// The caller, for the history.
     pub client: String,
     pub counters: Arc<Counters>,
@@ -24,8 +31,27 @@ pub struct Job {
 }
 
 impl Job {
+    /// Waits until a new cluster has created its directory.
+    async fn wait_for_directory(&self) -> Result<(), Status> {
+        let (parts, began) = (&self.shared.parts, Instant::now());
+        while !parts.directory.view().settings().is_bootstrapped() {
+            if began.elapsed() > FORMING_TIMEOUT || self.replies.is_closed() {
+                let what = "not applied: the cluster is not ready, because it has not created its directory yet";
+                return Err(match parts.config.bootstrap {
+                    Some(_) => Status::unavailable(format!("{what}; start all nodes, and see \"bindery status\"")),
+                    None => Status::failed_precondition(format!(
+                        "{what}; start all nodes, one of them with bootstrap.suffix and bootstrap.admin_password_file"
+                    )),
+                });
+            }
+            tokio::time::sleep(FORMING_POLL).await;
+        }
+        Ok(())
+    }
+
     /// Returns whether the directory is empty, which a bulk load requires.
     pub async fn suits_bulk(&self) -> Result<bool, Status> {
+        self.wait_for_directory().await?;
         let read = self.shared.parts.reads.read(ReadLevel::Prefer, 0).await;
         let view = read.map(|read| read.view).map_err(|error| Status::unavailable(format!("not applied: {error}")))?;
         view.has_entries().map(|entries| !entries).map_err(|error| Status::internal(error.to_string()))
@@ -38,6 +64,8 @@ pub struct Options {
     pub dry_run: bool,
     pub continue_on_error: bool,
     pub existing: ExistingMode,
+    pub mirror: bool,
+    pub max_deletions: Option<u64>,
     pub clear: ClearPolicy,
     /// The hashing scheme for cleartext passwords.
     pub scheme: Scheme,
@@ -50,7 +78,10 @@ impl Options {
         Options {
             dry_run: begin.dry_run,
             continue_on_error: begin.continue_on_error,
+            mirror: begin.mirror,
+            max_deletions: begin.max_deletions,
             existing: match begin.existing() {
+                _ if begin.mirror => ExistingMode::Replace,
                 Existing::Unspecified | Existing::Error => ExistingMode::Error,
                 Existing::Skip => ExistingMode::Skip,
                 Existing::Replace => ExistingMode::Replace,

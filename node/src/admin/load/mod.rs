@@ -2,13 +2,15 @@
 //!
 //! [`start`] creates a `job` and chooses a strategy: `initial` bulk-loads an empty directory, and
 //! `incremental` adds to one that has entries. Both read the input with `receive` and `parse`, and
-//! report to the client with `progress`.
+//! report to the client with `progress` and `notes`.
 
 mod incremental;
 mod initial;
 mod job;
+mod notes;
 mod parse;
 mod progress;
+mod rebase;
 mod receive;
 
 use std::sync::Arc;
@@ -23,7 +25,8 @@ use tonic::{Status, Streaming};
 use super::shared::Shared;
 use crate::host::process;
 use job::{Job, Options};
-use progress::{Counters, Replies, show_progress};
+use progress::{Counters, End, show_progress};
+use rebase::Rebase;
 
 /// How long a new load waits for the previous one, which takes a moment to stop after its client
 /// disconnects.
@@ -45,32 +48,36 @@ pub async fn start(
     let permit = permit.map_err(|_| Status::failed_precondition(running))?;
     let permit = permit.map_err(|_| Status::unavailable("the node is stopping"))?;
     let begin = match requests.message().await?.and_then(|request| request.message) {
-        Some(load_request::Message::Begin(begin)) => begin,
+        Some(load_request::Message::Begin(begin) | load_request::Message::ExtendedBegin(begin)) => begin,
         _ => return Err(Status::invalid_argument("the first message of a load must contain its options")),
+    };
+    if begin.mirror && begin.continue_on_error {
+        return Err(Status::invalid_argument(
+            "a mirror cannot continue after errors: it would delete the invalid entries",
+        ));
+    }
+    let rebase = match begin.base.as_str() {
+        "" => None,
+        text => Some(Rebase::parse(text, shared.parts.directory.view().schema()).ok_or_else(|| {
+            Status::invalid_argument("--base takes two DNs as OLD=NEW, such as dc=old,dc=com=dc=new,dc=org")
+        })?),
     };
     let scheme = shared.parts.directory.view().settings().in_force().password_scheme;
     let block_bytes = incremental::block_size(shared.parts.config.budget.commands_bytes);
     let options = Options::new(&begin, block_bytes, scheme);
     let (replies, stream) = mpsc::channel(REPLY_QUEUE_LEN);
-    tokio::spawn(run(shared.clone(), options, client, requests, replies, permit));
+    let job = Job { shared: shared.clone(), options, rebase, client, counters: Arc::default(), replies };
+    tokio::spawn(run(job, requests, permit));
     Ok(ReceiverStream::new(stream))
 }
 
-async fn run(
-    shared: Arc<Shared>,
-    options: Options,
-    client: String,
-    requests: Streaming<LoadRequest>,
-    replies: Replies,
-    _permit: OwnedSemaphorePermit,
-) {
+async fn run(job: Job, requests: Streaming<LoadRequest>, _permit: OwnedSemaphorePermit) {
     let started = Instant::now();
     let cpu_ms = process::cpu_ms();
-    let counters = Arc::new(Counters::default());
+    let Job { counters, replies, options, .. } = &job;
     let progress = tokio::spawn(show_progress(counters.clone(), replies.clone()));
     let (chunks, input) = mpsc::channel(CHUNK_QUEUE_LEN);
-    let receiving = tokio::spawn(receive::run(requests, chunks));
-    let job = Job { shared, options, client, counters: counters.clone(), replies: replies.clone() };
+    let receiving = tokio::spawn(receive::run(requests, chunks, options.mirror));
     let (ended, bulk) = match job.suits_bulk().await {
         Ok(true) => (initial::run(&job, input, receiving.abort_handle()).await, true),
         Ok(false) => (incremental::run(&job, input).await, false),
@@ -80,13 +87,22 @@ async fn run(
     receiving.abort();
     progress.abort();
     let last = match ended {
-        Ok(end) => {
+        Ok(mut end) => {
+            if options.mirror && end.stopped.is_none() && Counters::get(&counters.entries_read) == 0 {
+                end = End::stopped("the input has no entries; check that the export succeeded");
+            }
             let cpu_ms = process::cpu_ms().saturating_sub(cpu_ms);
-            let summary = counters.summary(&end, bulk, started.elapsed(), cpu_ms);
+            let mut summary = counters.summary(&end, bulk, started.elapsed(), cpu_ms);
+            if summary.complete && !options.dry_run {
+                let advice = notes::advice(&summary, &job.shared.parts.directory.view());
+                summary.notes.extend(advice);
+            }
             tracing::info!(
                 complete = summary.complete,
                 added = summary.added,
                 replaced = summary.replaced,
+                renamed = summary.renamed,
+                deleted = summary.deleted,
                 skipped = summary.skipped,
                 errors = summary.errors,
                 elapsed_ms = summary.elapsed_ms,

@@ -1,26 +1,40 @@
 //! Converts LDIF records to entries.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bindery_directory::command::{Add, AttributeValues};
-use bindery_model::ldif::{AttributeLine, Content, LdifError, Record};
+use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, Record};
 use bindery_model::password;
+use bindery_model::schema::Schema;
 
 use super::job::{ClearPolicy, Options};
+use super::notes::Remark;
 use super::progress::{Counters, Problem};
+use super::rebase::Rebase;
+
+/// The input chooses the name of a scheme. Real ones are shorter than this.
+const SCHEME_CHARS_MAX: usize = 32;
 
 /// Converts records to entries. Several threads can share one interpreter.
 pub struct Interpreter<'a> {
     options: Options,
+    schema: Arc<Schema>,
+    rebase: Option<&'a Rebase>,
     counters: &'a Counters,
     /// The number of cleartext passwords seen so far.
     clear_seen: AtomicU64,
 }
 
 impl<'a> Interpreter<'a> {
-    pub fn new(options: Options, counters: &'a Counters) -> Interpreter<'a> {
-        Interpreter { options, counters, clear_seen: AtomicU64::new(0) }
+    pub fn new(
+        options: Options,
+        schema: Arc<Schema>,
+        rebase: Option<&'a Rebase>,
+        counters: &'a Counters,
+    ) -> Interpreter<'a> {
+        Interpreter { options, schema, rebase, counters, clear_seen: AtomicU64::new(0) }
     }
 
     /// Converts a record to an entry, and locates its cleartext passwords.
@@ -40,11 +54,16 @@ impl<'a> Interpreter<'a> {
         Ok(Parsed { line, add: Add { dn: dn.into_owned(), attributes }, clear })
     }
 
-    /// Returns the attribute lines of a record, without memberOf. Rejects change records.
+    /// Returns the attribute lines of an entry or an add, without memberOf.
     pub fn lines<'r>(&self, record: Record<'r>) -> Result<Lines<'r>, Fault> {
-        let Record { line, dn, content } = record;
+        let Record { line, mut dn, content } = record;
         let mut lines = match content {
             Content::Entry(lines) => lines,
+            Content::Change { change: Change::Add(lines), controls, .. }
+                if controls.iter().all(|own| !own.critical) =>
+            {
+                lines
+            }
             Content::Change { line, .. } => {
                 let what = "\"changetype:\" describes a change, and a load only adds entries; use ldapmodify -f";
                 return Err(Fault::Entry(Problem { line, dn: dn.into_owned(), what: what.to_owned() }));
@@ -56,14 +75,60 @@ impl<'a> Interpreter<'a> {
         if lines.len() < given {
             Counters::add(&self.counters.member_of_dropped, 1);
         }
+        if let Some(rebase) = self.rebase {
+            rebase.apply(&mut dn, &mut lines, &self.schema);
+        }
+        lines.retain(|line| !line.value.is_empty() || self.keeps_empty(line));
         let mut clear = Vec::new();
         for (at, line) in lines.iter().enumerate() {
-            if names(line.description, USER_PASSWORD) && password::is_clear(&line.value) {
+            if let Some(why) = self.invisible_fault(line) {
+                let what = format!("the value of {} {why}", line.description);
+                return Err(Fault::Entry(Problem { line: line.line, dn: dn.into_owned(), what }));
+            }
+            if !names(line.description, USER_PASSWORD) {
+                continue;
+            }
+            if password::is_clear(&line.value) {
                 self.allow_clear(line.line, &dn)?;
                 clear.push(at);
+            } else if password::defect(&line.value).is_some() {
+                let scheme = password::scheme_of(&line.value).unwrap_or_default().chars().take(SCHEME_CHARS_MAX);
+                self.counters
+                    .remarks
+                    .add(Remark::UnusablePassword(scheme.collect::<String>().to_ascii_uppercase()), line.line);
             }
         }
         Ok(Lines { line, dn, lines, clear })
+    }
+
+    /// Returns whether the syntax of the line's attribute forbids `value`.
+    fn forbids(&self, line: &AttributeLine<'_>, value: &[u8]) -> bool {
+        let attribute = self.schema.attribute(line.description.split(';').next().unwrap_or_default());
+        attribute.is_some_and(|attribute| attribute.syntax.validate(value).is_err())
+    }
+
+    /// Decides on an empty value. Other servers and scripts write one to mean "none".
+    fn keeps_empty(&self, line: &AttributeLine<'_>) -> bool {
+        let is_forbidden = self.forbids(line, b"");
+        if is_forbidden {
+            self.counters.remarks.add(Remark::EmptyValue(line.description.to_owned()), line.line);
+        }
+        !is_forbidden
+    }
+
+    /// Explains an invalid value that looks correct in an editor.
+    fn invisible_fault(&self, line: &AttributeLine<'_>) -> Option<&'static str> {
+        let value = &*line.value;
+        let is_plain = value.is_ascii() && value.trim_ascii().len() == value.len();
+        if is_plain || !self.forbids(line, value) {
+            return None;
+        }
+        match std::str::from_utf8(value) {
+            Err(_) => Some("is not UTF-8; convert the file, for example with \"iconv -f windows-1252 -t utf-8\""),
+            Ok(text) if self.forbids(line, text.trim().as_bytes()) => None,
+            Ok(text) if text.ends_with(char::is_whitespace) => Some("ends with a space or tab; remove it"),
+            Ok(_) => Some("begins with a space or tab; remove it"),
+        }
     }
 
     fn allow_clear(&self, line: u64, dn: &str) -> Result<(), Fault> {

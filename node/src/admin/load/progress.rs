@@ -9,6 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::Status;
 
+use super::notes::Remarks;
+
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 pub type Replies = mpsc::Sender<Result<LoadReply, Status>>;
@@ -21,6 +23,10 @@ pub struct Counters {
     pub added: AtomicU64,
     pub replaced: AtomicU64,
     pub skipped: AtomicU64,
+    pub renamed: AtomicU64,
+    pub deleted: AtomicU64,
+    pub unchanged: AtomicU64,
+    pub remarks: Remarks,
     pub errors: AtomicU64,
     pub passwords_hashed: AtomicU64,
     /// Entries that had memberOf values.
@@ -80,6 +86,10 @@ impl Counters {
             entries_read: Counters::get(&self.entries_read),
             added: Counters::get(&self.added),
             replaced: Counters::get(&self.replaced),
+            renamed: Counters::get(&self.renamed),
+            deleted: Counters::get(&self.deleted),
+            unchanged: Counters::get(&self.unchanged),
+            notes: self.remarks.sentences(),
             skipped: Counters::get(&self.skipped),
             errors: Counters::get(&self.errors),
             passwords_hashed: Counters::get(&self.passwords_hashed),

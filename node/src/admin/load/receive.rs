@@ -22,18 +22,28 @@ pub enum Chunk {
     Broken(String),
 }
 
-/// Forwards chunks until the input ends or the receiver is dropped.
-pub async fn run(mut requests: Streaming<LoadRequest>, chunks: mpsc::Sender<Chunk>) {
+/// Forwards chunks until the input ends or the receiver is dropped. With `whole_lines`, input
+/// that ends in the middle of a line counts as cut off.
+pub async fn run(mut requests: Streaming<LoadRequest>, chunks: mpsc::Sender<Chunk>, whole_lines: bool) {
+    let mut is_in_line = false;
     loop {
         let chunk = match tokio::time::timeout(IDLE_TIMEOUT, requests.message()).await {
             Err(_) => Chunk::Broken(format!("no input arrived for {} minutes", IDLE_TIMEOUT.as_secs() / 60)),
             Ok(Err(status)) => Chunk::Broken(format!("the client disconnected: {}", status.message())),
             Ok(Ok(None)) => Chunk::Broken("the input was cut off".to_owned()),
             Ok(Ok(Some(request))) => match request.message {
-                Some(load_request::Message::Data(data)) if data.len() <= CHUNK_BYTES_MAX => Chunk::Data(data),
+                Some(load_request::Message::Data(data)) if data.len() <= CHUNK_BYTES_MAX => {
+                    is_in_line = data.last().map_or(is_in_line, |last| *last != b'\n');
+                    Chunk::Data(data)
+                }
                 Some(load_request::Message::Data(_)) => Chunk::Broken("a chunk is too large".to_owned()),
+                Some(load_request::Message::End(_)) if whole_lines && is_in_line => {
+                    Chunk::Broken("its last line has no line break; add one if the file is complete".to_owned())
+                }
                 Some(load_request::Message::End(_)) => Chunk::End,
-                Some(load_request::Message::Begin(_)) | None => Chunk::Broken("unexpected message".to_owned()),
+                Some(load_request::Message::Begin(_) | load_request::Message::ExtendedBegin(_)) | None => {
+                    Chunk::Broken("unexpected message".to_owned())
+                }
             },
         };
         let last = !matches!(chunk, Chunk::Data(_));

@@ -7,6 +7,8 @@ use bindery_proto::admin::{LoadBegin, LoadEnd, LoadRequest, load_request};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
+use super::encoding::{self, Input};
+use super::file_urls::FileUrls;
 use super::zstd::Frames;
 use crate::error::CtlError;
 
@@ -16,14 +18,22 @@ pub const CHUNK_BYTES: usize = 24 << 10;
 /// Magic numbers of gzip (RFC 1952 2.3.1) and Zstandard (RFC 8878 3.1.1).
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+const XZ_MAGIC: &[u8] = b"\xfd7zXZ\0";
+const BZIP2_MAGIC: &[u8] = b"BZh";
+/// The file chooses how much memory its decoder takes. `xz -9` needs 65 MiB.
+const XZ_MEMORY_KIB_MAX: u32 = 256 << 10;
 
-pub type Input = Box<dyn Read + Send>;
-
-/// Returns a reader of the decompressed input, and its size if that is known in advance.
+/// Returns a reader of the input as plain LDIF, and its approximate size if that is known.
 ///
 /// # Errors
 /// The file cannot be read.
 pub fn open(path: &Path) -> Result<(Input, Option<u64>), CtlError> {
+    let (input, total) = open_bytes(path)?;
+    let (input, width) = encoding::decoded(input).map_err(|error| CtlError::file(path, &error))?;
+    Ok((Box::new(FileUrls::new(input)), total.map(|total| total / width)))
+}
+
+fn open_bytes(path: &Path) -> Result<(Input, Option<u64>), CtlError> {
     if path.as_os_str() == "-" {
         return decompressed(path, BufReader::new(std::io::stdin()), None);
     }
@@ -70,7 +80,7 @@ fn decompressed(
 ) -> Result<(Input, Option<u64>), CtlError> {
     // A pipe may deliver the magic number one byte at a time.
     let mut front = Vec::new();
-    let read = input.by_ref().take(ZSTD_MAGIC.len() as u64).read_to_end(&mut front);
+    let read = input.by_ref().take(XZ_MAGIC.len() as u64).read_to_end(&mut front);
     read.map_err(|error| CtlError::file(path, &error))?;
     let input = Cursor::new(front.clone()).chain(input);
     if front.starts_with(GZIP_MAGIC) {
@@ -79,13 +89,23 @@ fn decompressed(
     if front.starts_with(ZSTD_MAGIC) {
         return Ok((Box::new(Frames::new(input)), None));
     }
+    if front.starts_with(XZ_MAGIC) {
+        return Ok((Box::new(lzma_rust2::XzReader::new_mem_limit(input, true, XZ_MEMORY_KIB_MAX)), None));
+    }
+    if front.starts_with(BZIP2_MAGIC) {
+        return Ok((Box::new(bzip2::bufread::MultiBzDecoder::new(input)), None));
+    }
     Ok((Box::new(input), total))
 }
 
 /// Sends the input in chunks. Blocks, and returns early if the node closes the stream.
 pub fn send(mut input: impl Read, begin: LoadBegin, requests: &mpsc::Sender<LoadRequest>) -> std::io::Result<()> {
     let message = |message| LoadRequest { message: Some(message) };
-    if requests.blocking_send(message(load_request::Message::Begin(begin))).is_err() {
+    let begin = match begin.mirror || !begin.base.is_empty() {
+        true => load_request::Message::ExtendedBegin(begin),
+        false => load_request::Message::Begin(begin),
+    };
+    if requests.blocking_send(message(begin)).is_err() {
         return Ok(());
     }
     while let Some(data) = chunk(&mut input)? {

@@ -1,8 +1,10 @@
 //! `bindery load`: streams an LDIF file into the running cluster.
 //!
-//! Start with [`load`], which drives the call. `input` reads the file, using `zstd` if needed, and
-//! `report` prints the progress and the summary.
+//! Start with [`load`], which drives the call. `input` reads the file, using `zstd`, `encoding`
+//! and `file_urls`. `report` prints the progress and the summary.
 
+mod encoding;
+mod file_urls;
 mod input;
 mod report;
 mod zstd;
@@ -31,12 +33,14 @@ const CHUNKS_AHEAD: usize = 32;
 /// Load LDIF into the running cluster
 ///
 /// An empty directory is filled on all nodes in parallel, and the data becomes visible once it is
-/// complete. Otherwise, entries are added in batches, while clients keep working.
+/// complete. Otherwise, entries are added in batches, while clients keep working. That takes
+/// several times longer.
 ///
-/// Entries may come in any order, and the file may be compressed with gzip or zstd. The whole
-/// input is checked before anything is added. Errors name the line and the DN.
+/// Entries may come in any order, and the file may be compressed with gzip, zstd, xz or bzip2.
+/// The whole input is checked before anything is added. Errors name the line and the DN.
 ///
-/// Records with "changetype:" are refused; use ldapmodify for them.
+/// Changes other than "changetype: add" are refused; use ldapmodify for them. Values given as
+/// "jpegPhoto:< file:///PATH" are read from this machine.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  bindery load people.ldif.gz\n  bindery load --dry-run people.ldif    (check everything, change nothing)\n  \
@@ -62,6 +66,15 @@ pub struct LoadArgs {
     /// What to do with clear-text userPassword values [default: hash up to 1,000, then refuse]
     #[arg(long, value_enum)]
     clear_passwords: Option<ClearPasswordsArg>,
+    /// Make the subtrees in the file equal to it: add, replace, rename and delete entries
+    #[arg(long, conflicts_with_all = ["existing", "continue_on_error"])]
+    mirror: bool,
+    /// The most entries that --mirror may delete [default: a tenth, but at least 10]
+    #[arg(long, value_name = "N", requires = "mirror")]
+    max_deletions: Option<u64>,
+    /// Move entries and references to another base DN, as in dc=old,dc=com=dc=new,dc=org
+    #[arg(long, value_name = "OLD=NEW")]
+    base: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
@@ -98,6 +111,9 @@ impl LoadArgs {
     fn resume_command(&self) -> String {
         let existing = if self.existing == ExistingArg::Replace { "replace" } else { "skip" };
         let mut command = format!("bindery load --existing {existing}");
+        if let Some(base) = &self.base {
+            command.push_str(&format!(" --base {}", output::shell_word(base)));
+        }
         if self.continue_on_error {
             command.push_str(" --continue-on-error");
         }
@@ -123,6 +139,9 @@ impl LoadArgs {
         LoadBegin {
             dry_run: self.dry_run,
             continue_on_error: self.continue_on_error,
+            mirror: self.mirror,
+            max_deletions: self.max_deletions,
+            base: self.base.clone().unwrap_or_default(),
             existing: existing.into(),
             clear_passwords: clear_passwords.into(),
         }
@@ -159,24 +178,29 @@ pub async fn load(
     report.begin(total_bytes);
     let mut connection = connect.connect().await?;
     let (requests, stream) = mpsc::channel(CHUNKS_AHEAD);
-    let mut reading = tokio::task::spawn_blocking(move || input::send(input, options.begin, &requests));
+    let (mirror, is_limited) = (options.begin.mirror, options.begin.clear_passwords() == ClearPasswords::Unspecified);
+    // The stream stays open until a read error has been seen, so that the user gets the cause.
+    let mut reading = tokio::task::spawn_blocking(move || (input::send(input, options.begin, &requests), requests));
     // A load can take any time, so the timeout applies to each reply. The node sends at least one
     // per second.
     let call = tokio::time::timeout(connection.timeout, connection.client.load(ReceiverStream::new(stream)));
     let mut replies = match call.await {
         Ok(Ok(replies)) => replies.into_inner(),
+        Ok(Err(status)) if status.message().starts_with("the first message of a load") => {
+            return Err(CtlError::Refused("this node is too old for --mirror and --base; upgrade it".to_owned()));
+        }
         Ok(Err(status)) => return Err(CtlError::of_change(&status)),
-        Err(_) => return Err(timed_out(connection.timeout)),
+        Err(_) => return Err(timed_out(connection.timeout, mirror)),
     };
     let mut read_ended = false;
-    let mut may_exceed = options.begin.clear_passwords() == ClearPasswords::Unspecified;
+    let mut must_count = true;
     loop {
         let next = tokio::select! {
             read = &mut reading, if !read_ended => {
                 read_ended = true;
                 // Returning cancels the call, which tells the node that the input is incomplete.
                 match read {
-                    Ok(read) => read.map_err(|error| CtlError::file(file, &error))?,
+                    Ok((read, _)) => read.map_err(|error| CtlError::file(file, &error))?,
                     Err(error) => return Err(CtlError::Local(format!("reading the file: {error}"))),
                 }
                 continue;
@@ -184,7 +208,7 @@ pub async fn load(
             next = tokio::time::timeout(connection.timeout, replies.message()) => next,
         };
         let message = match next {
-            Err(_) => return Err(timed_out(connection.timeout)),
+            Err(_) => return Err(timed_out(connection.timeout, mirror)),
             Ok(Err(status)) => return Err(CtlError::of_change(&status)),
             Ok(Ok(None)) => {
                 return Err(CtlError::Unknown("outcome unknown: the node ended the load without a summary".into()));
@@ -195,34 +219,37 @@ pub async fn load(
             Some(load_reply::Message::Progress(progress)) => {
                 report.progress(&progress);
                 // Count only once hashing starts, so that a huge file of hashes is read only once.
-                if progress.passwords_hashed > 0 && std::mem::take(&mut may_exceed) {
-                    refuse_many_clear_passwords(file).await?;
+                if progress.passwords_hashed > 0 && std::mem::take(&mut must_count) {
+                    report.expect_passwords(passwords_to_hash(file, is_limited).await?);
                 }
             }
             Some(load_reply::Message::Problem(problem)) => report.problem(&problem),
+            Some(load_reply::Message::Change(change)) => report.change(&change),
             Some(load_reply::Message::Summary(summary)) => return Ok(summary),
             None => {}
         }
     }
 }
 
-/// Fails early if the node would refuse the file, to save the wait for a thousand hashes.
-async fn refuse_many_clear_passwords(file: &Path) -> Result<(), CtlError> {
+/// Counts the clear-text passwords, or returns 0 if that is impossible. Fails early if the node
+/// would refuse the file, to save the wait for a thousand hashes.
+async fn passwords_to_hash(file: &Path, is_limited: bool) -> Result<u64, CtlError> {
     let path = file.to_owned();
     match tokio::task::spawn_blocking(move || count_clear_passwords(&path)).await {
-        Ok(Some(count)) if count > CLEAR_PASSWORDS_DEFAULT_MAX => Err(CtlError::Refused(format!(
+        Ok(Some(count)) if is_limited && count > CLEAR_PASSWORDS_DEFAULT_MAX => Err(CtlError::Refused(format!(
             "more than {CLEAR_PASSWORDS_DEFAULT_MAX} clear passwords ({}), and hashing them takes a while; load with \
              --clear-passwords hash to hash them all\nnothing was changed",
             grouped(count)
         ))),
-        _ => Ok(()),
+        counted => Ok(counted.ok().flatten().unwrap_or(0)),
     }
 }
 
-fn timed_out(timeout: Duration) -> CtlError {
+fn timed_out(timeout: Duration, mirror: bool) -> CtlError {
     CtlError::Unknown(format!(
-        "outcome unknown: the node did not reply for {} s\nload again with --existing skip to resume",
-        timeout.as_secs()
+        "outcome unknown: the node did not reply for {} s\nload again with {} to resume",
+        timeout.as_secs(),
+        if mirror { "--mirror" } else { "--existing skip" }
     ))
 }
 
@@ -245,7 +272,9 @@ fn failure(summary: &LoadSummary, args: &LoadArgs) -> String {
         } else {
             text.push_str("\nnothing was changed");
         }
-        if !args.continue_on_error && summary.errors > 0 {
+        if args.mirror && summary.errors > 0 {
+            text.push_str("\n--dry-run lists all errors in the file");
+        } else if !args.continue_on_error && summary.errors > 0 {
             text.push_str("\n--dry-run lists all errors in the file; --continue-on-error skips invalid entries");
         }
     }

@@ -11,6 +11,12 @@ use serde::Serialize;
 
 use crate::output::{self, counted, grouped};
 
+/// Without a terminal, the seconds until the first line of progress, and between lines.
+const FIRST_LINE_S: u64 = 2;
+const LINE_INTERVAL_S: u64 = 5;
+/// Hashing this many passwords takes longer than reading tens of thousands of entries.
+const PASSWORDS_SHOWN_MIN: u64 = 20;
+
 /// Shows the progress and the problems of a load on standard error.
 pub struct Report {
     file: String,
@@ -20,6 +26,10 @@ pub struct Report {
     phase: AtomicI32,
     passwords_hashed: AtomicU64,
     entries_read: AtomicU64,
+    /// The number of clear-text passwords in the input, or 0 if it is unknown.
+    passwords: AtomicU64,
+    /// The time of the next line of progress, in seconds since the start.
+    next_line_s: AtomicU64,
 }
 
 /// Formats a follower's progress as one line.
@@ -33,8 +43,7 @@ fn state(follower: &LoadFollower) -> String {
 }
 
 impl Report {
-    /// Creates a report for `file`. The progress bar is hidden unless standard error is a
-    /// terminal.
+    /// Creates a report for `file`. It shows a progress bar on a terminal, and lines elsewhere.
     pub fn new(file: &Path) -> Report {
         let target =
             if std::io::stderr().is_terminal() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
@@ -46,6 +55,22 @@ impl Report {
             phase: AtomicI32::new(0),
             passwords_hashed: AtomicU64::new(0),
             entries_read: AtomicU64::new(0),
+            passwords: AtomicU64::new(0),
+            next_line_s: AtomicU64::new(FIRST_LINE_S),
+        }
+    }
+
+    /// Creates a report without lines of progress, for a caller that logs [`Report::so_far`].
+    pub fn for_log(file: &Path) -> Report {
+        Report { next_line_s: AtomicU64::new(u64::MAX), ..Report::new(file) }
+    }
+
+    /// Measures the progress in passwords from now on. The node reads far ahead of the hashing, so
+    /// the position in the file says little.
+    pub(super) fn expect_passwords(&self, count: u64) {
+        if count >= PASSWORDS_SHOWN_MIN && self.phase.load(Ordering::Relaxed) == LoadPhase::Checking as i32 {
+            self.passwords.store(count, Ordering::Relaxed);
+            self.begin_phase(Some(count));
         }
     }
 
@@ -58,6 +83,7 @@ impl Report {
     fn begin_phase(&self, end: Option<u64>) {
         let template = match end {
             Some(end) => {
+                self.bar.set_position(0);
                 self.bar.set_length(end);
                 self.bar.reset_eta();
                 "{bar:30} {percent:>3} %  {msg}  {eta} left{prefix}"
@@ -80,7 +106,7 @@ impl Report {
         self.entries_read.store(progress.entries_read, Ordering::Relaxed);
         self.passwords_hashed.store(progress.passwords_hashed, Ordering::Relaxed);
         let phase = progress.phase();
-        let reads = matches!(phase, LoadPhase::Unspecified | LoadPhase::Applying | LoadPhase::Checking);
+        let reads = matches!(phase, LoadPhase::Unspecified | LoadPhase::Checking);
         if self.phase.swap(progress.phase, Ordering::Relaxed) != progress.phase && !reads {
             self.begin_phase((progress.phase_end > 0).then_some(progress.phase_end));
         }
@@ -90,15 +116,31 @@ impl Report {
         };
         let elapsed = self.started.elapsed();
         let entries = |count: u64| format!("{} entries  {}/s", grouped(count), grouped(per_second(count, elapsed)));
+        let (hashed, passwords) = (progress.passwords_hashed, self.passwords.load(Ordering::Relaxed));
+        let done = match phase {
+            _ if reads && passwords > 0 => hashed,
+            _ if reads => progress.bytes_read,
+            _ => progress.phase_done.max(progress.entries_applied),
+        };
         let what = match phase {
-            LoadPhase::Unspecified | LoadPhase::Applying => entries(progress.entries_applied),
+            LoadPhase::Unspecified => "waiting for the cluster to be ready".to_owned(),
+            LoadPhase::Applying => format!("writing in batches  {}", entries(done)),
+            LoadPhase::Comparing => format!("comparing  {} entries", grouped(done)),
+            LoadPhase::Checking if passwords > 0 => {
+                format!("hashing  {} of {} passwords", grouped(hashed), grouped(passwords.max(hashed)))
+            }
+            LoadPhase::Checking if hashed > 0 => self.so_far(),
             LoadPhase::Checking => format!("reading  {}", entries(progress.entries_read)),
             LoadPhase::Ordering => format!("ordering  {} entries", grouped(progress.phase_done)),
             LoadPhase::Building => format!("building  tree {} of {}", progress.phase_done, progress.phase_end),
             LoadPhase::Syncing => "syncing to disk".to_owned(),
         };
+        if self.bar.is_hidden() && elapsed.as_secs() >= self.next_line_s.load(Ordering::Relaxed) {
+            self.next_line_s.store(elapsed.as_secs() + LINE_INTERVAL_S, Ordering::Relaxed);
+            output::note(&format!("{} s  {what}{errors}", elapsed.as_secs()));
+        }
         self.bar.set_message(format!("{what}{errors}"));
-        self.bar.set_position(if reads { progress.bytes_read } else { progress.phase_done });
+        self.bar.set_position(done);
         let followers: String = progress.followers.iter().map(|follower| format!("\n  {}", state(follower))).collect();
         self.bar.set_prefix(followers);
     }
@@ -106,6 +148,11 @@ impl Report {
     pub(super) fn problem(&self, problem: &LoadProblem) {
         let place = if problem.dn.is_empty() { String::new() } else { format!(" {}:", problem.dn) };
         self.bar.suspend(|| eprintln!("{}:{}:{place} {}", self.file, problem.line, problem.what));
+    }
+
+    /// Lists a change that a mirror would make.
+    pub(super) fn change(&self, change: &str) {
+        self.bar.suspend(|| output::note(&format!("would {}", output::escaped(change))));
     }
 
     /// Clears the progress bar.
@@ -129,6 +176,10 @@ pub(super) struct Printed<'a> {
     added: u64,
     replaced: u64,
     skipped: u64,
+    renamed: u64,
+    deleted: u64,
+    unchanged: u64,
+    notes: &'a [String],
     errors: u64,
     passwords_hashed: u64,
     member_of_dropped: u64,
@@ -166,6 +217,10 @@ impl<'a> Printed<'a> {
             added: summary.added,
             replaced: summary.replaced,
             skipped: summary.skipped,
+            renamed: summary.renamed,
+            deleted: summary.deleted,
+            unchanged: summary.unchanged,
+            notes: &summary.notes,
             errors: summary.errors,
             passwords_hashed: summary.passwords_hashed,
             member_of_dropped: summary.member_of_dropped,
@@ -179,7 +234,7 @@ impl<'a> Printed<'a> {
     }
 }
 
-/// Formats the summary as one line, followed by a note if `memberOf` was dropped.
+/// Formats the summary as one line, followed by its notes.
 pub fn sentence(summary: &LoadSummary, dry_run: bool) -> String {
     let elapsed = Duration::from_millis(summary.elapsed_ms);
     let rate = grouped(per_second(summary.entries_read, elapsed));
@@ -188,10 +243,17 @@ pub fn sentence(summary: &LoadSummary, dry_run: bool) -> String {
         parts.push(format!("{} checked, nothing changed", counted(summary.entries_read, "entry", "entries")));
     } else {
         parts.push(format!("{} added", counted(summary.added, "entry", "entries")));
-        for (count, what) in [(summary.replaced, "replaced"), (summary.skipped, "skipped")] {
-            if count > 0 {
-                parts.push(format!("{} {what}", grouped(count)));
-            }
+    }
+    for (count, done, planned) in [
+        (if dry_run { summary.added } else { 0 }, "added", "to add"),
+        (summary.replaced, "replaced", "to replace"),
+        (summary.renamed, "renamed", "to rename"),
+        (summary.deleted, "deleted", "to delete"),
+        (summary.unchanged, "unchanged", "unchanged"),
+        (summary.skipped, "skipped", "to skip"),
+    ] {
+        if count > 0 {
+            parts.push(format!("{} {}", grouped(count), if dry_run { planned } else { done }));
         }
     }
     if summary.passwords_hashed > 0 {
@@ -217,7 +279,7 @@ pub fn sentence(summary: &LoadSummary, dry_run: bool) -> String {
             counted(summary.member_of_dropped, "entry", "entries")
         ));
     }
-    text
+    summary.notes.iter().fold(text, |text, note| text + "\n" + note)
 }
 
 #[cfg(test)]
@@ -238,7 +300,7 @@ mod tests {
         assert_eq!(sentence(&summary, false), "11,990 entries added, 9 skipped, 1 error in 2.0 s (6,000 entries/s)");
         assert_eq!(
             sentence(&summary, true),
-            "12,000 entries checked, nothing changed, 1 error in 2.0 s (6,000 entries/s)"
+            "12,000 entries checked, nothing changed, 11,990 to add, 9 to skip, 1 error in 2.0 s (6,000 entries/s)"
         );
     }
 }

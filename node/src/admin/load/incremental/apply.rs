@@ -36,7 +36,7 @@ use crate::replica::write::Writes;
 /// The maximum number of blocks in flight while this node is the leader.
 const IN_FLIGHT_MAX: usize = 2;
 /// Applying a block on every node takes far less time, even on slow disks.
-const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
+pub const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of retries for a failed proposal. Each attempt waits for a leader.
 const RETRIES: usize = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -216,6 +216,7 @@ impl Stage {
         Counters::add(&self.counters.added, done.entries.saturating_sub(done.replaced));
         Counters::add(&self.counters.replaced, done.replaced);
         Counters::add(&self.counters.skipped, done.skipped);
+        Counters::add(&self.counters.phase_done, done.entries + done.skipped);
     }
 
     /// Retries a block, with nothing else in flight, until it is applied or the error is known.

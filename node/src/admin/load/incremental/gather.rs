@@ -4,6 +4,7 @@
 use std::io::BufRead;
 
 use bindery_directory::bulk::{Problem as Faulty, SortSpace};
+use bindery_directory::command::ExistingMode;
 use bindery_directory::{DirectoryError, Incoming, Placed, yield_cpu};
 use bindery_model::ldif::{RawRecord, Reader};
 use bindery_model::password::{self, MAX_CLEAR_BYTES};
@@ -40,9 +41,13 @@ pub fn run(
     let directory = &job.shared.parts.directory;
     let counters = &job.counters;
     counters.begin_phase(LoadPhase::Checking, 0);
-    let incoming = Incoming::new(&directory.view(), sort_space)?;
-    let mut gatherer =
-        Gatherer { job, runtime, interpreter: Interpreter::new(job.options, counters), incoming, ordinal: 0 };
+    let mut incoming = Incoming::new(&directory.view(), sort_space)?;
+    if job.options.existing != ExistingMode::Replace {
+        let directory = directory.clone();
+        incoming.keep_existing(move || directory.view());
+    }
+    let interpreter = Interpreter::new(job.options, directory.view().schema().clone(), job.rebase.as_ref(), counters);
+    let mut gatherer = Gatherer { job, runtime, interpreter, incoming, ordinal: 0 };
     gatherer.read(input)?;
     counters.begin_phase(LoadPhase::Ordering, Counters::get(&counters.entries_read));
     let refuse = |faulty| job.faulty(faulty);
@@ -93,6 +98,9 @@ impl Gatherer<'_> {
         if self.job.replies.is_closed() {
             return Err(Stopped("the client disconnected".to_owned()));
         }
+        if self.job.options.mirror {
+            batch.iter_mut().try_for_each(|parsed| self.reuse_hashes(parsed))?;
+        }
         if !self.job.options.dry_run {
             self.hash(batch)?;
         }
@@ -103,6 +111,29 @@ impl Gatherer<'_> {
                 self.job.faulty(faulty)?;
             }
             self.ordinal += 1;
+        }
+        Ok(())
+    }
+
+    /// Replaces cleartext passwords with the stored hashes that they match. A new salt would make
+    /// an unchanged entry differ.
+    fn reuse_hashes(&self, Parsed { add, clear, .. }: &mut Parsed) -> Result<(), Stopped> {
+        if clear.is_empty() {
+            return Ok(());
+        }
+        let parts = &self.job.shared.parts;
+        let stored = parts.directory.view().password_hashes_at(&add.dn)?;
+        for hash in stored {
+            for (at, (attribute, value)) in clear.clone().into_iter().enumerate() {
+                let value = &mut add.attributes[attribute].values[value];
+                let verifying =
+                    parts.passwords.verify(std::slice::from_ref(&hash), password::clear_of(value).unwrap_or_default());
+                if self.runtime.block_on(verifying).map_err(|error| Stopped(error.to_string()))? {
+                    *value = hash;
+                    clear.remove(at);
+                    break;
+                }
+            }
         }
         Ok(())
     }
@@ -167,7 +198,7 @@ impl Job {
         Err(Stopped("the input has an error".to_owned()))
     }
 
-    fn faulty(&self, faulty: Faulty) -> Result<(), Stopped> {
+    pub(super) fn faulty(&self, faulty: Faulty) -> Result<(), Stopped> {
         let Faulty { line, dn, error } = faulty;
         self.fault(Fault::Entry(Problem { line, dn, what: convert::refusal_text(&error) }))
     }

@@ -2,10 +2,12 @@
 //!
 //! `gather` validates the whole input and sorts parents before children. Only then does `block`
 //! group the entries into commands, which `apply` sends through the log alongside other writes.
+//! `mirror` takes their place if the directory is to become equal to the input.
 
 mod apply;
 mod block;
 mod gather;
+mod mirror;
 
 pub use block::size as block_size;
 
@@ -39,6 +41,7 @@ pub async fn run(job: &Job, input: mpsc::Receiver<receive::Chunk>) -> Result<End
         budget_bytes: usize::try_from(config.budget.load_sort_bytes()).unwrap_or(usize::MAX),
     };
     let (working, runtime) = (job.clone(), tokio::runtime::Handle::current());
+    let mirror_space = sort_space.clone();
     let gathering = background::start("load", move || {
         gather::run(&working, receive::Input::new(input, &working.counters), &sort_space, &runtime)
     });
@@ -51,6 +54,14 @@ pub async fn run(job: &Job, input: mpsc::Receiver<receive::Chunk>) -> Result<End
         Ok(Err(gather::Stopped(why))) => return Ok(End::stopped(why)),
         Err(_) => return Err(Status::internal("not applied: checking the input failed; see the node's log")),
     };
+    // An invalid entry would be listed as a deletion.
+    if job.options.mirror && Counters::get(&job.counters.errors) == 0 {
+        let (job, runtime) = (job.clone(), tokio::runtime::Handle::current());
+        return match background::start("load", move || mirror::run(&job, placed, &mirror_space, &runtime)) {
+            Ok(running) => running.await.map_err(|_| Status::internal("the mirror failed; see the node's log"))?,
+            Err(error) => Ok(End::stopped(error.to_string())),
+        };
+    }
     if job.options.dry_run {
         return Ok(End::default());
     }

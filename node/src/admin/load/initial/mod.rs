@@ -45,6 +45,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for the remaining nodes once a majority has built the store. Writes are
 /// blocked in the meantime, so slower nodes have to fetch a snapshot instead.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long to wait for a majority, in addition to the time that this node's own build took. A
+/// node with a hung disk never answers, and writes are blocked in the meantime.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The sort budgets for checking and ordering, as divisors of the page cache size. An empty
 /// directory does not use its cache. The data sorted during checking may still be in memory during
 /// ordering, so both budgets must fit at once.
@@ -81,9 +84,10 @@ pub async fn run(job: &Job, input: mpsc::Receiver<Chunk>, receiving: AbortHandle
     let renewing = tokio::spawn(renew(work.clone()));
     let (followers, following) = follow::start(&parts.network, &parts.cluster.status(), index);
     *job.counters.followers.lock() = following.iter().map(|(state, _)| state.clone()).collect();
+    let began = Instant::now();
     let built = work_in(folder, work.clone(), input, followers).await;
     let ended = match built {
-        Ok(built) => commit(job, &work, following, built).await,
+        Ok(built) => commit(job, &work, following, built, Instant::now() + MAJORITY_TIMEOUT + began.elapsed()).await,
         Err(Halt::Stopped(why)) => Ok(End::stopped(why)),
     };
     renewing.abort();
@@ -168,6 +172,7 @@ async fn commit(
     work: &Work,
     following: Vec<(Arc<FollowerProgress>, follow::Outcome)>,
     built: Built,
+    give_up: Instant,
 ) -> Result<End, Status> {
     let status = job.shared.parts.cluster.status();
     let own_vote = status.members.iter().any(|member| Some(member.id) == status.node_id && member.voter);
@@ -198,10 +203,11 @@ async fn commit(
                     break;
                 }
             }
+            Err(_) if Instant::now() >= give_up => break,
             Err(_) => {}
         }
     }
-    troubles.extend(waiting.iter().map(|state| format!("{}: it did not finish in time", state.name)));
+    troubles.extend(waiting.iter().map(|state| format!("{}: it did not finish in time; check its disk", state.name)));
     if have * 2 <= voters {
         let troubles = troubles.join("; ");
         return Ok(End::stopped(format!(

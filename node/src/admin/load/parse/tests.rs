@@ -8,6 +8,8 @@ const OPTIONS: Options = Options {
     dry_run: false,
     continue_on_error: false,
     existing: ExistingMode::Error,
+    mirror: false,
+    max_deletions: None,
     clear: ClearPolicy::Hash(2),
     scheme: password::Scheme::Argon2id,
     block_bytes: 1 << 20,
@@ -16,7 +18,7 @@ const OPTIONS: Options = Options {
 /// Parses `text` and describes the result for each record.
 fn entries(text: &str, options: Options) -> Vec<String> {
     let counters = Counters::default();
-    let interpreter = Interpreter::new(options, &counters);
+    let interpreter = Interpreter::new(options, Schema::shipped().into(), None, &counters);
     let mut reader = Reader::new(text.as_bytes());
     let mut raw = RawRecord::default();
     let mut words = Vec::new();

@@ -1,0 +1,79 @@
+//! Remarks on a load that are not errors.
+
+use std::collections::BTreeMap;
+
+use bindery_ctl::output::counted;
+use bindery_directory::{ReadView, Walk};
+use bindery_proto::admin::LoadSummary;
+use parking_lot::Mutex;
+
+/// The input chooses the names of schemes, so the number of different remarks needs a limit.
+const REMARKS_MAX: usize = 32;
+/// A smaller load takes about a second on either path.
+const SLOW_ENTRIES_MIN: u64 = 1_000;
+
+/// Something that the user should know about a value.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Remark {
+    /// No password can match a value of this scheme.
+    UnusablePassword(String),
+    /// An empty value of this attribute was dropped.
+    EmptyValue(String),
+}
+
+/// Counts remarks, and remembers the first line of each.
+#[derive(Debug, Default)]
+pub struct Remarks(Mutex<BTreeMap<Remark, (u64, u64)>>);
+
+impl Remarks {
+    pub fn add(&self, remark: Remark, line: u64) {
+        let mut all = self.0.lock();
+        if all.len() < REMARKS_MAX || all.contains_key(&remark) {
+            let (count, first) = all.entry(remark).or_insert((0, line));
+            (*count, *first) = (*count + 1, line.min(*first));
+        }
+    }
+
+    pub fn sentences(&self) -> Vec<String> {
+        self.0.lock().iter().map(|(remark, (count, line))| sentence(remark, *count, *line)).collect()
+    }
+}
+
+fn sentence(remark: &Remark, count: u64, line: u64) -> String {
+    match remark {
+        Remark::EmptyValue(name) => format!(
+            "dropped {} of {name}, which cannot be empty (first in line {line})",
+            counted(count, "empty value", "empty values")
+        ),
+        Remark::UnusablePassword(scheme) => format!(
+            "warning: {} with {{{scheme}}} will not work (first in line {line}): {}; set new ones with \"bindery passwd\"",
+            counted(count, "password", "passwords"),
+            match scheme.as_str() {
+                "SASL" | "KERBEROS" | "K5KEY" | "RADIUS" =>
+                    "they are verified by another server, which Bindery does not ask",
+                _ => "the hashes are disabled, damaged, too costly or of an unsupported kind",
+            }
+        ),
+    }
+}
+
+/// Returns advice on a load that has been completed.
+pub fn advice(summary: &LoadSummary, view: &ReadView) -> Vec<String> {
+    // The load has succeeded even if the policies cannot be read. `healthcheck` reports that.
+    let mut notes = view.password_policy_warnings().unwrap_or_default();
+    notes.extend(view.admin_entry_warning());
+    if !summary.bulk && summary.added >= SLOW_ENTRIES_MIN {
+        notes.push(
+            "the directory already had entries, so these were added in batches; a load into an empty directory is \
+             several times faster: put everything, including the suffix entry, into the first load"
+                .to_owned(),
+        );
+    }
+    if summary.bulk && summary.added > 0 {
+        let suffixes = view.settings().naming_contexts().iter().map(|context| context.dn.to_string());
+        notes.extend(suffixes.filter(|dn| Walk::new(view.clone(), dn).is_err()).map(|dn| {
+            format!("{dn} is still empty; slapcat exports only one database, so run it with -b for each suffix")
+        }));
+    }
+    notes
+}

@@ -1,0 +1,84 @@
+//! Moves the input of a load to another base DN (`--base OLD=NEW`).
+
+use std::borrow::Cow;
+
+use bindery_model::dn::{Dn, NormDn};
+use bindery_model::ldif::AttributeLine;
+use bindery_model::schema::Schema;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
+
+/// The start of a URL that refers to this server, as in a dynamic group.
+const LOCAL_URL: &[u8] = b"ldap:///";
+/// The characters to escape in the DN of a URL (RFC 4516 2.1).
+const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'?').add(b'\\');
+
+/// An old base and its replacement.
+#[derive(Debug, Clone)]
+pub struct Rebase {
+    old: NormDn,
+    new: Dn,
+}
+
+impl Rebase {
+    /// Parses `OLD=NEW`. The separator is the one equals sign that has a DN on each side.
+    pub fn parse(text: &str, schema: &Schema) -> Option<Rebase> {
+        let valid = |text: &str| {
+            let dn = Dn::parse(text).ok().filter(|dn| !dn.is_root())?;
+            Some((dn.normalize(schema).ok()?, dn))
+        };
+        let split = |at: usize| Some(Rebase { old: valid(&text[..at])?.0, new: valid(&text[at + 1..])?.1 });
+        let mut readings = text.match_indices('=').filter_map(|(at, _)| split(at));
+        readings.next().filter(|_| readings.next().is_none())
+    }
+
+    /// Rewrites an entry's DN, and the values that refer to entries.
+    pub fn apply(&self, dn: &mut Cow<'_, str>, lines: &mut Vec<AttributeLine<'_>>, schema: &Schema) {
+        for line in lines.iter_mut() {
+            let attribute = schema.attribute(line.description.split(';').next().unwrap_or_default());
+            let moved = match attribute.is_some_and(|attribute| attribute.syntax.is_dn_valued()) {
+                true => self.reference(&line.value, schema),
+                false => self.url(&line.value, schema),
+            };
+            if let Some(moved) = moved {
+                line.value = moved.into();
+            }
+        }
+        let Some((old, new)) = self.moved(dn.as_bytes(), schema) else { return };
+        if let Some((old, new)) = old.rdn().zip(new.rdn()).filter(|(old, new)| old != new) {
+            // The load adds the values of the new RDN. An attribute such as dc can have only one.
+            let id = |name: &str| schema.attribute_id(name.as_bytes());
+            for ava in old.avas() {
+                let named = id(ava.attribute());
+                if new.avas().iter().any(|other| id(other.attribute()) == named) {
+                    lines.retain(|line| id(line.description) != named || !line.value.eq_ignore_ascii_case(ava.value()));
+                }
+            }
+        }
+        *dn = new.to_string().into();
+    }
+
+    /// Returns a DN and its replacement, if it is at or below the old base.
+    fn moved(&self, text: &[u8], schema: &Schema) -> Option<(Dn, Dn)> {
+        let dn = Dn::parse(text).ok()?;
+        let (below, base) = dn.rdns().split_at(dn.rdns().len().checked_sub(self.old.rdns().len())?);
+        if Dn::new(base.to_vec()).ok()?.normalize(schema).ok()? != self.old {
+            return None;
+        }
+        let moved = Dn::new([below, self.new.rdns()].concat()).ok()?;
+        Some((dn, moved))
+    }
+
+    fn reference(&self, value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
+        // A bit string may follow the DN (RFC 4517 3.3.21).
+        let end = value.iter().rposition(|byte| *byte == b'#').filter(|_| value.ends_with(b"'B"));
+        let (dn, rest) = value.split_at(end.unwrap_or(value.len()));
+        Some([self.moved(dn, schema)?.1.to_string().as_bytes(), rest].concat())
+    }
+
+    fn url(&self, value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
+        let url = value.strip_prefix(LOCAL_URL)?;
+        let (dn, rest) = url.split_at(url.iter().position(|byte| *byte == b'?').unwrap_or(url.len()));
+        let moved = self.moved(&percent_decode(dn).collect::<Vec<u8>>(), schema)?.1.to_string();
+        Some([LOCAL_URL, utf8_percent_encode(&moved, ESCAPED).to_string().as_bytes(), rest].concat())
+    }
+}
