@@ -52,6 +52,10 @@ impl Job {
     /// Returns whether the directory is empty, which a bulk load requires.
     pub async fn suits_bulk(&self) -> Result<bool, Status> {
         self.wait_for_directory().await?;
+        // A lagging node would check the input against an outdated schema and old entries.
+        if !self.options.dry_run {
+            self.shared.view_for_change().await?;
+        }
         let read = self.shared.parts.reads.read(ReadLevel::Prefer, 0).await;
         let view = read.map(|read| read.view).map_err(|error| Status::unavailable(format!("not applied: {error}")))?;
         view.has_entries().map(|entries| !entries).map_err(|error| Status::internal(error.to_string()))

@@ -83,7 +83,7 @@ pub fn start(
             trouble: Mutex::new(String::new()),
         });
         let (sender, blocks) = mpsc::channel(1);
-        let (channel, following) = (network.connect(&member.address), state.clone());
+        let (channel, following) = (network.connect_for_bulk(&member.address), state.clone());
         let outcome = tokio::spawn(async move {
             let ended = match channel {
                 Ok(channel) => stream(channel, load, blocks, &following).await,
