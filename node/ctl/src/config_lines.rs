@@ -57,7 +57,7 @@ pub fn locate(text: &str, refusal: String) -> String {
     let cause = refusal.split(';').next().unwrap_or_default();
     let mentions = |name: &str| !name.is_empty() && cause.split([' ', '"', '\'', ':']).any(|word| word == name);
     let is_blamed = |line: &str| match split(line.trim()) {
-        ("set" | "index", rest) => split(rest).0.split(',').any(mentions),
+        ("set", rest) => mentions(split(rest).0),
         ("suffix" | "admin", dn) => cause.contains(dn),
         _ => false,
     };
@@ -78,7 +78,7 @@ pub fn read(text: &str) -> Result<ConfigFile, String> {
     let mut parsed = ConfigFile::default();
     if text.trim_start().starts_with('{') {
         let exported: Exported = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        exported.lines().try_for_each(|line| read_line(&line, &mut parsed))?;
+        exported.lines().try_for_each(|line| read_line(&line, 0, &mut parsed))?;
         return Ok(parsed);
     }
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
