@@ -27,7 +27,7 @@ use crate::replica::machine::DirectoryMachine;
 use crate::replica::options::{directory_options, raft_options};
 use crate::replica::read::Reads;
 use crate::replica::write::Writes;
-use crate::replica::{bootstrap, clock, consistency, data_dir, index_build, repair, seal, seed, upkeep};
+use crate::replica::{bootstrap, clock, consistency, data_dir, ignored, index_build, repair, seal, seed, upkeep};
 use crate::tls::{self, Certificates, NodeNetwork, Protection};
 
 /// The reason why a node failed to start or stopped unexpectedly.
@@ -281,6 +281,7 @@ fn spawn_background_tasks(
         tokio::spawn(repair::run(machine, cluster(), directory(), stopped())),
         tokio::spawn(repair::scrub(directory(), stopped())),
         tokio::spawn(tls::watch(certificates, stopped())),
+        tokio::spawn(ignored::run(config.bootstrap.clone(), cluster(), directory(), passwords.clone(), stopped())),
         tokio::spawn(bootstrap::run(bootstrap, cluster(), writes.clone(), directory(), passwords, stopped())),
         tokio::spawn(seed::run(config.clone(), cluster(), writes.clone(), directory(), stopped())),
         tokio::spawn(clock::run(cluster(), writes.clone(), directory(), clock, stopped())),

@@ -13,7 +13,7 @@ pub mod tls;
 mod types;
 
 pub use error::ConfigError;
-pub use types::{Config, Log, LogFormat, PasswordSource};
+pub use types::{Bootstrap, Config, Log, LogFormat, PasswordSource};
 
 use std::path::Path;
 

@@ -4,7 +4,7 @@ use bindery_directory::Directory;
 use bindery_raft::{Clock, Cluster};
 
 use crate::replica::read::Reads;
-use crate::replica::{clock, repair};
+use crate::replica::{clock, repair, seed};
 
 /// Returns the reasons why this node cannot serve LDAP reads at its read level, if any.
 pub fn read_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads) -> Vec<String> {
@@ -12,6 +12,9 @@ pub fn read_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads) -
     let mut reasons: Vec<String> = repair::report(cluster, directory).into_iter().chain(status.trouble).collect();
     if !directory.view().settings().is_bootstrapped() {
         reasons.push("this node does not hold the directory yet".to_owned());
+    }
+    if seed::is_pending(&directory.view()) {
+        reasons.push(seed::PENDING.to_owned());
     }
     reasons.extend(reads.refusal(status.leader.is_some()));
     reasons

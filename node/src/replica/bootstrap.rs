@@ -3,10 +3,10 @@
 //! The leader proposes the bootstrap command. The replicated state, not this node, decides whether
 //! the directory already exists, so the command takes effect only once.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bindery_ctl::text_file;
 use bindery_directory::command::{FEATURE_LEVEL, FeatureRaise, Operation};
 use bindery_directory::index::config::DEFAULT_INDEXES;
 use bindery_directory::op::bootstrap::{self, BootstrapRequest};
@@ -25,8 +25,6 @@ use crate::password::Passwords;
 /// How often a node checks whether it has become the leader or the directory has been created.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The size limit for a schema or access file. The largest real ones have a few hundred kilobytes.
-const TEXT_FILE_BYTES: u64 = 4 << 20;
 
 /// The `[bootstrap]` section is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -99,6 +97,8 @@ impl Plan {
         if let Some(path) = wanted.access_file.as_ref().filter(|_| !founded) {
             let refuse = |message: String| BootstrapError::Access { path: path.clone(), message };
             let text = read_text_file(path).map_err(|error| refuse(error.to_string()))?;
+            let text = bindery_ctl::access::plain_lines(&text);
+            bindery_ctl::access::refuse_curly_quotes(&text).map_err(refuse)?;
             let known = KnownSetting::find(ACCESS_RULES).map_err(BootstrapError::Refused)?;
             let rules = known.check(&text, &schema).map_err(|error| refuse(error.to_string()))?;
             settings.push((ACCESS_RULES.to_owned(), rules));
@@ -117,7 +117,7 @@ impl Plan {
 }
 
 /// Lists the files in `folder`, except hidden ones, sorted by name.
-fn files_in(folder: &Path) -> Result<Vec<PathBuf>, BootstrapError> {
+pub(super) fn files_in(folder: &Path) -> Result<Vec<PathBuf>, BootstrapError> {
     let failed = |source| BootstrapError::Read { path: folder.to_owned(), source };
     let mut files = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(failed)? {
@@ -131,13 +131,8 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>, BootstrapError> {
     Ok(files)
 }
 
-fn read_text_file(path: &Path) -> std::io::Result<String> {
-    let mut text = String::new();
-    std::fs::File::open(path)?.take(TEXT_FILE_BYTES + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > TEXT_FILE_BYTES {
-        return Err(std::io::Error::other(format!("the file exceeds the limit of {TEXT_FILE_BYTES} bytes")));
-    }
-    Ok(text)
+pub(super) fn read_text_file(path: &Path) -> std::io::Result<String> {
+    text_file::bytes(path).and_then(|content| text_file::decode(&content)).map_err(std::io::Error::other)
 }
 
 /// Waits until the directory exists, and creates it if this node is the leader.

@@ -14,6 +14,7 @@ pub mod clock;
 pub mod consistency;
 pub mod data_dir;
 pub mod fetch;
+pub mod ignored;
 pub mod index_build;
 pub mod last_backup;
 pub mod machine;

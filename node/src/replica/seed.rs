@@ -3,6 +3,7 @@
 //! A replicated setting records whether the load is pending. A restart, a change of leader or a
 //! wiped data directory therefore never loads the entries a second time.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,9 +11,10 @@ use bindery_ctl::connect::ConnectArgs;
 use bindery_ctl::load::{LoadOptions, Report, count_clear_passwords, load, sentence};
 use bindery_directory::command::{Operation, SetSetting};
 use bindery_directory::op::configure;
-use bindery_directory::{Directory, Identity};
+use bindery_directory::{Directory, Identity, ReadView};
 use bindery_raft::{Cluster, Role};
 use tokio::sync::watch;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::write::Writes;
 use crate::config::Config;
@@ -22,6 +24,14 @@ pub const SETTING: &str = "bootstrap.ldif";
 /// The value of [`SETTING`] from the bootstrap until all files are loaded.
 pub const WANTED: &str = "wanted";
 const LOADED: &str = "loaded";
+/// The replicated setting that lists the [`fingerprint`] of each loaded file.
+const FILES_SETTING: &str = "bootstrap.ldif_files";
+/// The fingerprints of more files would bloat the settings.
+const FINGERPRINTS_MAX: usize = 10_000;
+/// A fingerprint reads no more than this, so that huge files do not slow down every start.
+const FINGERPRINT_BYTES: u64 = 1 << 20;
+/// The reason why a node is not ready while the load [is pending](is_pending).
+pub const PENDING: &str = "the files in bootstrap.ldif_dir are not loaded yet; the leader's log shows the progress";
 
 /// How often a node checks its role and the state of the load.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -32,6 +42,28 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The endings of the files to load. A zip archive gets an error instead of being ignored.
 const ENDINGS: [&str; 6] = [".ldif", ".ldif.gz", ".ldif.zst", ".ldif.xz", ".ldif.bz2", ".ldif.zip"];
+
+/// Returns whether the directory still lacks some of its initial entries.
+pub fn is_pending(view: &ReadView) -> bool {
+    view.settings().value(SETTING) == Some(WANTED)
+}
+
+/// Returns whether `file` was part of the initial load, if that is known. The first release kept
+/// no list.
+pub(super) fn was_loaded(view: &ReadView, file: &Path) -> Option<bool> {
+    if view.settings().value(SETTING).is_none() {
+        return Some(false);
+    }
+    Some(view.settings().value(FILES_SETTING)?.contains(&fingerprint(file).ok()?))
+}
+
+/// Identifies a file by its length and its start.
+fn fingerprint(path: &Path) -> std::io::Result<String> {
+    let (file, mut start) = (std::fs::File::open(path)?, Vec::new());
+    let length = file.metadata()?.len();
+    file.take(FINGERPRINT_BYTES).read_to_end(&mut start)?;
+    Ok(format!("{:08x}", xxh3_64_with_seed(&start, length) as u32))
+}
 
 /// Lists the LDIF files in `folder`, sorted by name.
 pub fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
@@ -89,7 +121,7 @@ pub async fn run(
 
 /// Waits until this node loses the leadership or the load is complete.
 async fn is_over(cluster: &Cluster, directory: &Directory) {
-    while cluster.status().role == Role::Leader && directory.view().settings().value(SETTING) == Some(WANTED) {
+    while cluster.status().role == Role::Leader && is_pending(&directory.view()) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -107,6 +139,9 @@ async fn load_all(data: &Path, folder: Option<&Path>, writes: &Writes) -> Result
     }
     // Act like `bindery load`, and connect to this node's own admin socket.
     let connect = ConnectArgs { data: Some(data.to_owned()), ..ConnectArgs::default() };
+    let listed = files.clone();
+    let fingerprints = move || listed.iter().flat_map(|file| fingerprint(file)).collect::<Vec<_>>();
+    let fingerprints = tokio::task::spawn_blocking(fingerprints).await.map_err(|error| error.to_string())?;
     for file in files {
         let name = file.display();
         let path = file.clone();
@@ -131,9 +166,16 @@ async fn load_all(data: &Path, folder: Option<&Path>, writes: &Writes) -> Result
             sentence(&summary, false)
         );
     }
-    let done = SetSetting { name: SETTING.to_owned(), value: Some(LOADED.to_owned()) };
+    if fingerprints.len() <= FINGERPRINTS_MAX {
+        record(writes, FILES_SETTING, fingerprints.join(" ")).await?;
+    }
+    record(writes, SETTING, LOADED.to_owned()).await
+}
+
+async fn record(writes: &Writes, name: &str, value: String) -> Result<(), String> {
+    let setting = SetSetting { name: name.to_owned(), value: Some(value) };
     let command =
-        configure::prepare(&Identity::Admin, Operation::SetSetting(done)).map_err(|error| error.to_string())?;
+        configure::prepare(&Identity::Admin, Operation::SetSetting(setting)).map_err(|error| error.to_string())?;
     writes.write(command).await.map(drop).map_err(|error| error.to_string())
 }
 

@@ -101,6 +101,7 @@ pub async fn set_file(connect: &ConnectArgs, file: &Path, force: bool) -> Result
     if value.trim().is_empty() {
         return Err(CtlError::Local(format!("{}: the file contains no rules", file.display())));
     }
+    refuse_curly_quotes(&value).map_err(|why| CtlError::Local(format!("{}: {why}", file.display())))?;
     let change = Change::Set(Value { name: RULES_SETTING.to_owned(), value });
     config::change(&mut connect.connect().await?, vec![change], force).await.map_err(|error| match error {
         CtlError::Refused(why) => CtlError::Refused(format!("{}: {why}", file.display())),
@@ -118,6 +119,20 @@ pub fn plain_lines(rules: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// Refuses rules whose patterns are in curly quotes. As part of a regular expression these would
+/// be valid, and the rule would silently never match.
+pub fn refuse_curly_quotes(rules: &str) -> Result<(), String> {
+    for (number, line) in (1..).zip(rules.lines()).filter(|(_, line)| !line.trim_start().starts_with('#')) {
+        let mut clauses = line.split_whitespace().filter_map(|word| word.split_once('='));
+        let is_keyword =
+            |key: &str| ["dn", "group", "filter", "attr", "val", "set"].iter().any(|known| key.starts_with(known));
+        if clauses.any(|(key, value)| is_keyword(key) && value.starts_with(['“', '”', '„', '‘', '«'])) {
+            return Err(format!("line {number}: replace the curly quotes with straight ones"));
+        }
+    }
+    Ok(())
+}
+
 pub(crate) async fn run(args: AccessArgs) -> Result<(), CtlError> {
     let format = args.format.output;
     let connect = || args.connect.connect();
@@ -126,7 +141,7 @@ pub(crate) async fn run(args: AccessArgs) -> Result<(), CtlError> {
             let rules = config::fetch(&mut connect().await?).await?.access_rules;
             match format {
                 Format::Json => output::json(&rules),
-                Format::Table => rules.iter().try_for_each(|rule| output::line(rule)),
+                Format::Table => rules.iter().try_for_each(|rule| output::exact_line(rule)),
             }
         }
         AccessAction::Set { file, force } => {

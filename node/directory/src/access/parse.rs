@@ -46,7 +46,10 @@ pub fn parse(text: &str) -> Result<Vec<Rule>, ParseError> {
             }
         }
         if rules.len() > RULES_MAX {
-            return Err(ParseError { line: 1, message: format!("there are more than {RULES_MAX} rules") });
+            let message = format!(
+                "there are more than {RULES_MAX} rules; combine similar ones with dn.regex, or grant rights to groups"
+            );
+            return Err(ParseError { line: tokens[start].line, message });
         }
     }
     let join = |first: ParseError, next| ParseError { message: format!("{}\n{next}", first.message), ..first };

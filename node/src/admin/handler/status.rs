@@ -17,7 +17,7 @@ use crate::host::{disk, process};
 use crate::observe::activity;
 use crate::observe::activity::operations::OperationTotals;
 use crate::observe::readiness::read_obstacles;
-use crate::replica::{clock, last_backup, repair};
+use crate::replica::{clock, last_backup, repair, seed};
 
 /// A node that does not answer within this time is shown as unreachable.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -55,6 +55,9 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     }
     if status.trouble.is_empty() && parts.reads.quorum_lost_at().is_some() {
         status.trouble = NO_QUORUM.to_owned();
+    }
+    if status.trouble.is_empty() && seed::is_pending(&parts.directory.view()) {
+        status.trouble = seed::PENDING.to_owned();
     }
     if parts.reads.differs() {
         status.trouble = DIVERGED.to_owned();
