@@ -3,6 +3,7 @@
 
 mod access;
 mod admission;
+mod answers;
 mod connections;
 mod consensus;
 mod damage;
