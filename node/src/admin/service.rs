@@ -18,10 +18,11 @@ use bindery_proto::admin::{
     DropIndexesReply, DropIndexesRequest, DropSchemaReply, DropSchemaRequest, DumpReply, DumpRequest, ExplainReply,
     ExplainRequest, GetAccountReply, GetAccountRequest, GetConfigReply, GetConfigRequest, GetSchemaReply,
     GetSchemaRequest, HistoryRequest, IndexDefinition, IndexState, IndexStatus, ListIndexesReply, ListIndexesRequest,
-    LoadReply, LoadRequest, MemberReply, PromoteMemberRequest, RaiseFeatureLevelReply, RaiseFeatureLevelRequest,
-    RemoveMemberRequest, ReplaceMemberRequest, RevokeReply, RevokeRequest, SetPasswordReply, SetPasswordRequest,
-    StatusReply, StatusRequest, TransferLeaderReply, TransferLeaderRequest, UnlockAccountReply, UnlockAccountRequest,
-    VerifyReply, VerifyRequest, WatchRequest, admin_server, backup_reply,
+    LoadReply, LoadRequest, LockAccountReply, LockAccountRequest, MemberReply, PromoteMemberRequest,
+    RaiseFeatureLevelReply, RaiseFeatureLevelRequest, RemoveMemberRequest, ReplaceMemberRequest, RevokeReply,
+    RevokeRequest, SetPasswordReply, SetPasswordRequest, StatusReply, StatusRequest, TransferLeaderReply,
+    TransferLeaderRequest, UnlockAccountReply, UnlockAccountRequest, VerifyReply, VerifyRequest, WatchRequest,
+    admin_server, backup_reply,
 };
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -408,6 +409,14 @@ impl admin_server::Admin for AdminService {
         let now_us = i64::try_from(self.shared.parts.clock.now_us()).unwrap_or(i64::MAX);
         let request = audit::about(request, |asked| asked.dn.clone());
         account::show(&self.view().await?, &request.dn, now_us).map(Response::new)
+    }
+
+    async fn lock_account(&self, request: Request<LockAccountRequest>) -> Result<Response<LockAccountReply>, Status> {
+        let client = audit::client(&request);
+        let request = audit::about(request, |asked| asked.dn.clone());
+        let (command, changed) = account::lock(&self.view().await?, &request.dn).map_err(convert::of_refusal)?;
+        self.write_for(&client, command).await?;
+        Ok(Response::new(LockAccountReply { changed }))
     }
 
     async fn unlock_account(

@@ -1,6 +1,8 @@
-//! `bindery account`: shows an account's password policy state and unlocks accounts.
+//! `bindery account`: shows an account's password policy state, and locks and unlocks accounts.
 
-use bindery_proto::admin::{AccountState, GetAccountReply, GetAccountRequest, UnlockAccountRequest};
+use bindery_proto::admin::{
+    AccountState, GetAccountReply, GetAccountRequest, LockAccountRequest, UnlockAccountRequest,
+};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -8,7 +10,7 @@ use crate::connect::{Client, ConnectArgs};
 use crate::error::CtlError;
 use crate::output::{self, Format, FormatArgs, NOTHING};
 
-/// Show whether a user can log in, or unlock an account
+/// Show whether a user can log in, or lock or unlock an account
 ///
 /// Lockout and expiry depend on the account's password policy. That is the pwdPolicy entry named
 /// in the account's pwdPolicySubentry or, by default, in the setting password.policy.
@@ -29,6 +31,17 @@ enum AccountAction {
     /// Show the state of an account and its password policy
     #[command(after_help = "Example:\n  bindery account show uid=ada,ou=people,dc=example,dc=com -o json")]
     Show {
+        /// DN of the account
+        #[arg(value_name = "DN")]
+        dn: String,
+    },
+    /// Lock an account until it is unlocked
+    ///
+    /// Logins fail, and the account's open connections lose their rights. This needs no password
+    /// policy, and a new password does not lift the lock.
+    #[command(after_help = "Examples:\n  bindery account lock uid=ada,ou=people,dc=example,dc=com\n  \
+                            bindery account unlock uid=ada,ou=people,dc=example,dc=com")]
+    Lock {
         /// DN of the account
         #[arg(value_name = "DN")]
         dn: String,
@@ -58,6 +71,8 @@ struct Printed<'a> {
     expires: Option<String>,
     grace_logins_left: Option<u32>,
     last_success: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 pub(crate) async fn run(args: AccountArgs) -> Result<(), CtlError> {
@@ -67,6 +82,14 @@ pub(crate) async fn run(args: AccountArgs) -> Result<(), CtlError> {
             let reply = connection.read(GetAccountRequest { dn }, Client::get_account).await?;
             let printed = printed(&reply);
             if args.format.output == Format::Json { output::json(&printed) } else { print(&printed) }
+        }
+        AccountAction::Lock { dn } => {
+            let changed = connection.change(LockAccountRequest { dn: dn.clone() }, Client::lock_account).await?.changed;
+            match args.format.output {
+                Format::Json => output::json(&serde_json::json!({ "changed": changed })),
+                Format::Table if changed => output::line(&format!("{dn} is locked")),
+                Format::Table => output::line(&format!("{dn} was already locked")),
+            }
         }
         AccountAction::Unlock { dn } => {
             let request = UnlockAccountRequest { dn: dn.clone() };
@@ -109,6 +132,7 @@ fn printed(reply: &GetAccountReply) -> Printed<'_> {
         expires: time(&reply.expires),
         grace_logins_left: reply.grace_logins_left,
         last_success: time(&reply.last_success),
+        warnings: reply.warnings.clone(),
     }
 }
 
@@ -130,6 +154,9 @@ fn print(account: &Printed<'_>) -> Result<(), CtlError> {
     }
     if let Some(last) = &account.last_success {
         row("last login noted", last.clone());
+    }
+    for warning in &account.warnings {
+        row("warning", warning.clone());
     }
     output::print_table(&table)
 }

@@ -1,12 +1,21 @@
-//! `GetAccount`: reports the password policy state of an entry.
+//! `GetAccount` and `LockAccount`: report the state of an account, and lock it.
 
+use bindery_directory::command::Command;
+use bindery_directory::op::account::prepare_lock;
 use bindery_directory::password_policy::Account;
-use bindery_directory::{BindTarget, DirectoryError, Identity, ReadView, generalized_time};
+use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, ReadView, generalized_time};
 use bindery_model::password::{self, Verdict};
 use bindery_proto::admin::{AccountState, GetAccountReply};
 use tonic::Status;
 
 use crate::admin::convert;
+
+/// Returns the command that locks the account `dn`, and whether it is not disabled yet.
+pub fn lock(view: &ReadView, dn: &str) -> Result<(Command, bool), OpError> {
+    let command = prepare_lock(view, dn)?;
+    let account = view.account(view.locate(dn, &Identity::Admin)?)?;
+    Ok((command, account.is_none_or(|account| !account.state.disabled)))
+}
 
 /// Returns the state of the account `dn` at the time `now_us`.
 pub fn show(view: &ReadView, dn: &str, now_us: i64) -> Result<GetAccountReply, Status> {
@@ -25,6 +34,7 @@ pub fn show(view: &ReadView, dn: &str, now_us: i64) -> Result<GetAccountReply, S
         let failed = |error: DirectoryError| Status::internal(error.to_string());
         if let Some(id) = account.policy_id {
             reply.policy = view.dn_of(id).map_err(failed)?.unwrap_or_default();
+            reply.warnings = view.password_checker(id).map_err(failed)?.warnings;
         }
         describe(account, now_us, &mut reply);
     }

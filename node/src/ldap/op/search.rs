@@ -174,6 +174,9 @@ impl Sliced for RunningSearch {
         if began - self.view_taken > limits::VIEW_AGE_MAX {
             self.view = None;
             self.view_taken = began;
+            if let Err(answer) = connection.require_active_now() {
+                return self.finish(connection, &answer, None);
+            }
         }
         match self.run(connection, began) {
             Ok(SearchOutcome::Paused { .. }) => Slice::More,

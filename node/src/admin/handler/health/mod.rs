@@ -4,6 +4,7 @@
 mod contents;
 mod finding;
 mod groups;
+mod passwords;
 mod status;
 
 pub use contents::of_contents;

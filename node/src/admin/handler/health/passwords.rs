@@ -1,0 +1,93 @@
+//! Checks the stored passwords and the password policies.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bindery_directory::{DirectoryError, ReadView};
+use bindery_model::password;
+use bindery_proto::admin::{HealthFinding, HealthLevel};
+
+use super::finding::{finding, ok};
+
+/// The password scan stops after this time and reports on the entries that it has read.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
+/// More warnings about policies would not fit on a screen.
+const WARNINGS_MAX: usize = 10;
+
+/// Checks that `password.policy` refers to a policy, and that all policies do what they say.
+pub(super) fn of_password_policy(view: &ReadView) -> Result<HealthFinding, DirectoryError> {
+    const CHECK: &str = "password policy";
+    let name = view.settings().value("password.policy").unwrap_or("none");
+    if name != "none" && view.password_policy(None)?.is_none() {
+        let what =
+            format!("the setting password.policy names {name}, which is not a pwdPolicy entry: no policy is in force");
+        let remedy = "add that entry, or name another (\"bindery config set password.policy DN\")";
+        return Ok(finding(CHECK, "", HealthLevel::Warning, what, remedy));
+    }
+    let mut warnings = view.password_policy_warnings()?;
+    warnings.truncate(WARNINGS_MAX);
+    if !warnings.is_empty() {
+        let remedy = "change the policy with ldapmodify; docs/passwords.md lists the rules";
+        return Ok(finding(CHECK, "", HealthLevel::Warning, warnings.join("; "), remedy));
+    }
+    let hint =
+        "there is no default policy, so wrong passwords lock no account; see \"bindery config set password.policy DN\"";
+    Ok(ok(CHECK, "", if name == "none" { hint.to_owned() } else { format!("{name} is in force") }))
+}
+
+/// Scans the stored passwords for weak hashes, which are easy to crack if leaked, and for values
+/// that no password can match.
+pub(super) fn of_passwords(view: &ReadView) -> Result<HealthFinding, DirectoryError> {
+    const CHECK: &str = "passwords";
+    let Some(attribute) = view.schema().attribute("userPassword").map(|attribute| attribute.id) else {
+        return Ok(ok(CHECK, "", "no passwords are stored".to_owned()));
+    };
+    let (deadline, in_force) = (Instant::now() + SCAN_TIMEOUT, view.settings().in_force());
+    let (mut weak, mut unusable) = (BTreeMap::new(), BTreeMap::new());
+    let (mut entries, mut fast, mut complete) = (0_u64, 0_u64, true);
+    view.each_with_attribute(attribute, &mut |values| {
+        entries += 1;
+        for value in values {
+            let scheme = || password::scheme_of(value).unwrap_or("clear text").to_ascii_uppercase();
+            if password::is_outdated(value) {
+                // An administrator who has chosen a fast scheme needs no warning about it.
+                match in_force.password_scheme.is_slow() || password::is_weak(value) {
+                    true => *weak.entry(scheme()).or_insert(0_u64) += 1,
+                    false => fast += 1,
+                }
+            } else if password::defect(value).is_some() {
+                *unusable.entry(scheme()).or_insert(0_u64) += 1;
+            }
+        }
+        complete = !entries.is_multiple_of(1_000) || Instant::now() < deadline;
+        complete
+    })?;
+    let of = format!("{}{entries} entries with a password", if complete { "" } else { "the first " });
+    let listed = |counts: &BTreeMap<String, u64>| {
+        counts.iter().map(|(scheme, count)| format!("{count} {scheme}")).collect::<Vec<_>>().join(", ")
+    };
+    let (mut problems, mut remedies) = (Vec::new(), Vec::new());
+    if !unusable.is_empty() {
+        problems.push(format!("of {of}, some have an unusable hash: {}", listed(&unusable)));
+        remedies.push("reset the unusable passwords: their scheme is not supported, or the value is corrupt");
+    }
+    if !weak.is_empty() {
+        problems.push(format!("of {of}, some are weakly hashed: {}", listed(&weak)));
+        remedies.push(match (in_force.password_scheme.is_slow(), in_force.rehashes) {
+            (false, _) => "run \"bindery config unset password.scheme\", and have the weak ones changed",
+            (true, false) => "\"bindery config set password.rehash on\" replaces weak hashes at the next login",
+            (true, true) => "logins replace weak hashes; reset the passwords of those that remain",
+        });
+    }
+    if let Some(warning) = view.admin_entry_warning() {
+        problems.push(warning);
+        remedies.push("at feature level 3, \"bindery passwd --admin\" sets both");
+    }
+    Ok(match fast {
+        _ if !problems.is_empty() => {
+            finding(CHECK, "", HealthLevel::Warning, problems.join("; "), &remedies.join("; "))
+        }
+        0 => ok(CHECK, "", format!("{of}, none of them weakly hashed")),
+        _ => ok(CHECK, "", format!("{of}; {fast} have a fast hash, as password.scheme asks")),
+    })
+}
