@@ -2,6 +2,7 @@
 //! binary's external interfaces, so `BINDERY_BIN` can point to any version.
 
 mod access;
+mod accounts;
 mod admission;
 mod answers;
 mod connections;

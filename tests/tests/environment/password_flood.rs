@@ -1,0 +1,98 @@
+//! A flood of wrong passwords neither delays other logins nor fills the logs.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use bindery_model::password::Scheme;
+use bindery_tests::client::Client;
+use bindery_tests::count::scaled;
+use bindery_tests::http;
+use bindery_tests::process::{ClusterOptions, Node};
+
+use crate::support::*;
+
+const GUESSERS: usize = 48;
+const VICTIMS: usize = 500;
+
+fn log_index(node: &Node) -> usize {
+    let metrics = http::get(node.http, "/metrics").unwrap().1;
+    metrics.lines().find_map(|line| line.strip_prefix("bindery_raft_applied_index ")?.parse().ok()).unwrap()
+}
+
+/// Tries existing and unknown names until the node is gone. Every other guesser reconnects for
+/// each attempt.
+fn guess(address: SocketAddr, guesser: usize, refused: &AtomicUsize) -> std::io::Result<()> {
+    let mut client = Client::connect(address)?;
+    for number in (guesser * 97..).map(|number| number % (VICTIMS * 3 / 2)) {
+        let code = client.bind(&dn(&format!("v{number}")), "guess")?.code;
+        refused.fetch_add(usize::from(code == 49), Relaxed);
+        if guesser.is_multiple_of(2) {
+            client = Client::connect(address)?;
+        }
+    }
+    Ok(())
+}
+
+/// The honest client has the worst position: the guessers' address, a new connection for every
+/// login, and a hash that needs the pool.
+fn flood(hashes: &[&str], policy: Option<&str>) {
+    let own = String::from_utf8(Scheme::Argon2id.hash(b"secret", [7; 16])).unwrap();
+    let victims: String = (0..VICTIMS).map(|n| person(&format!("v{n}"), hashes[n % hashes.len()])).collect();
+    let options = ClusterOptions { memory: "512MiB".into(), ..single() };
+    let cluster = loaded(options, &format!("{TOP}{}{victims}", person("honest", &own)));
+    let node = &cluster.nodes[0];
+    if let Some(policy) = policy {
+        set_policy(node, policy);
+    }
+    let time_login = || {
+        let began = Instant::now();
+        login(node, "honest");
+        began.elapsed()
+    };
+    let quiet = (0..3).map(|_| time_login()).min().unwrap();
+    let (index, lines, began) = (log_index(node), node.output().lines().count(), Instant::now());
+    let refused = Arc::new(AtomicUsize::new(0));
+    for guesser in 0..GUESSERS {
+        let (address, refused) = (node.ldap, refused.clone());
+        std::thread::spawn(move || guess(address, guesser, &refused));
+    }
+    eventually(node, |_| refused.load(Relaxed) > 0);
+    let mut times = Vec::new();
+    while times.len() < scaled(15, 1000) || began.elapsed() < Duration::from_secs(2) {
+        times.push(time_login());
+    }
+    times.sort();
+    let p99 = times[times.len() * 99 / 100];
+    let (entries, lines) = (log_index(node) - index, node.output().lines().count() - lines);
+    let (refused, seconds) = (refused.load(Relaxed), began.elapsed().as_secs() as usize + 1);
+    println!(
+        "{seconds} s, {refused} guesses, {entries} log entries, {lines} lines; login {quiet:?} alone, p99 {p99:?}"
+    );
+
+    // These are the rates in docs/passwords.md.
+    assert!(refused.max(entries) <= 200 + 40 * seconds);
+    assert!(lines <= 30 * seconds.div_ceil(60), "{}", node.output());
+    assert!(policy.is_none() || entries > 0);
+    // In a common queue, every guesser would get a turn for each honest login.
+    assert!(refused < times.len() * GUESSERS / 3);
+    has(&node.output(), "a flood of failed logins");
+    if scaled(0, 1) == 1 {
+        assert!(p99 < Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn a_flood_of_wrong_passwords_delays_nobody_else_and_fills_no_log() {
+    let salt_and_hash = format!("{}${}", "A".repeat(22), "A".repeat(43));
+    let costs =
+        ["{ARGON2}$argon2id$v=19$m=19456,t=2,p=1", "{ARGON2}$argon2id$v=19$m=65536,t=2,p=1", "{PBKDF2-SHA256}100000"];
+    let slow = costs.map(|cost| format!("{cost}${salt_and_hash}"));
+    let slow = slow.each_ref().map(String::as_str);
+    let (locking, counting) = (Some("pwdLockout: TRUE\npwdMaxFailure: 1\n"), Some("pwdMaxFailure: 100\n"));
+    let cases = [(&slow[..], None), (&[HASH], locking), (&slow, counting), (&[HASH], counting), (&[HASH], None)];
+    for (hashes, policy) in cases.into_iter().take(scaled(2, 5)) {
+        flood(hashes, policy);
+    }
+}
