@@ -1,0 +1,1 @@
+bindery schema add /etc/ldap/schema/autofs.schema

@@ -1,0 +1,2 @@
+# common/linux.sh loads the entries.
+ENTRIES=
