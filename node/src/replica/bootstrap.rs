@@ -13,7 +13,7 @@ use bindery_directory::op::bootstrap::{self, BootstrapRequest};
 use bindery_directory::op::configure;
 use bindery_directory::{ACCESS_RULES, Directory, Identity, KnownSetting, OpError};
 use bindery_model::password::{self, Scheme};
-use bindery_model::schema::Schema;
+use bindery_model::schema::{Merge, MergeMode, Schema};
 use bindery_raft::{Cluster, Role};
 use tokio::sync::watch;
 
@@ -78,7 +78,7 @@ impl Plan {
     /// Reads and validates `[bootstrap]`. Reads no files if the directory already exists.
     pub fn read(config: &Config, founded: bool) -> Result<Plan, BootstrapError> {
         let Some(wanted) = &config.bootstrap else { return Ok(Plan { request: None, founded }) };
-        let mut schema = Schema::shipped();
+        let mut merge = Merge::new(Schema::shipped());
         let mut settings = Vec::new();
         if let Some(folder) = wanted.ldif_dir.as_ref().filter(|_| !founded) {
             let files =
@@ -91,9 +91,12 @@ impl Plan {
             for path in files_in(folder)? {
                 let text =
                     read_text_file(&path).map_err(|source| BootstrapError::Read { path: path.clone(), source })?;
-                schema.add_text(&text).map_err(|error| BootstrapError::Schema { path, message: error.to_string() })?;
+                merge
+                    .whole_file(&text, MergeMode::Add)
+                    .map_err(|error| BootstrapError::Schema { path, message: error.to_string() })?;
             }
         }
+        let schema = merge.schema().clone();
         if let Some(path) = wanted.access_file.as_ref().filter(|_| !founded) {
             let refuse = |message: String| BootstrapError::Access { path: path.clone(), message };
             let text = read_text_file(path).map_err(|error| refuse(error.to_string()))?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bindery_ctl::output::shell_word;
 use bindery_directory::{ACCESS_RULES, Directory, KnownSetting, ReadView};
 use bindery_model::password;
-use bindery_model::schema::Schema;
+use bindery_model::schema::{Merge, MergeMode, Schema, Verdict};
 use bindery_raft::Cluster;
 use tokio::sync::watch;
 
@@ -89,10 +89,10 @@ fn compare_ldif(wanted: &Bootstrap, view: &ReadView) {
 }
 
 fn compare_schema(wanted: &Bootstrap, view: &ReadView) {
+    let mut merge = Merge::new(Schema::clone(view.schema()));
     for path in wanted.schema_dir.iter().flat_map(|folder| files_in(folder)).flatten() {
-        let mut schema = Schema::clone(view.schema());
-        let fits = read_text_file(&path).is_ok_and(|text| schema.add_text(&text).is_ok());
-        if !fits || schema.definitions().count() != view.schema().definitions().count() {
+        let merged = read_text_file(&path).ok().and_then(|text| merge.file(&text, MergeMode::Add).ok());
+        if merged.is_none_or(|merged| merged.iter().any(|one| one.verdict != Verdict::Present)) {
             let name = shell_word(&path.to_string_lossy());
             tracing::warn!(
                 "bootstrap.schema_dir: {name} differs from the schema; {ONLY_NEW}: run \"bindery schema add {name}\""

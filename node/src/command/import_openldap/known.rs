@@ -150,7 +150,7 @@ const DIRECTIVES: Known = &[
     ),
     (Needless, "use /metrics or \"bindery top\"", &["monitoring"]),
     (Needless, "this is also the default of password.scheme", &["passwordhash"]),
-    (Needless, "always enabled", &["lastmod", "attributeoptions"]),
+    (Needless, "always enabled", &["lastmod"]),
     (Needless, "clients find the schema through subschemaSubentry", &["schemadn"]),
     (Needless, "Bindery stores a naming context and its subordinates as one tree", &["subordinate"]),
     (Open, "this database's entries will be visible like any others", &["hidden", "disabled"]),

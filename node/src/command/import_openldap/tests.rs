@@ -134,6 +134,7 @@ fn both_formats_produce_the_same_plan() {
             [
                 "# Read by \"bindery config apply\".",
                 "suffix dc=example,dc=com",
+                "set names.escape hex",
                 "set limits.anonymous.entries 600",
                 "set limits.bound.entries unlimited",
                 "set groups.member_of groupOfNames:member",

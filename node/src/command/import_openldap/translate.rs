@@ -46,6 +46,10 @@ pub fn plan(directives: &[Directive]) -> Plan {
     let layout = layout::divide(directives, &schema, &mut notes);
     let mut translation = Translation::new(&schema, notes);
     let suffixes = translation.naming_contexts(&layout);
+    if !suffixes.is_empty() {
+        // Programs compare DNs as strings with those that they got from slapd.
+        translation.lines.push("set names.escape hex".to_owned());
+    }
     let global = translation.section(&layout.global, None);
     let mut own = Vec::new();
     for database in &layout.databases {
@@ -149,6 +153,7 @@ impl<'a> Translation<'a> {
                     ),
                     Err(why) => (Open, why),
                 },
+                "attributeoptions" => self.attribute_options(directives),
                 "index" => self.index(directive, &mut default_types),
                 "rootdn" => self.administrator(directive.first()),
                 "rootpw" => {
@@ -182,6 +187,19 @@ impl<'a> Translation<'a> {
             self.notes.add(domain.directive, outcome, text);
         }
         limits
+    }
+
+    /// The options of all `attributeoptions` directives add up.
+    fn attribute_options(&mut self, directives: &[&Directive]) -> (Outcome, String) {
+        let all = directives.iter().filter(|one| one.key() == "attributeoptions");
+        let options: Vec<String> = all.flat_map(|one| one.words.clone()).collect();
+        if options.is_empty() {
+            return (Open, "Bindery accepts the options that attributes.options lists".to_owned());
+        }
+        match self.set("attributes.options", &options.join(" ")) {
+            Ok(()) => (Taken, "the attribute options that entries may use".to_owned()),
+            Err(why) => (Open, why),
+        }
     }
 
     fn unique(&mut self, domain: &unique::Domain) -> Result<(), String> {
