@@ -214,6 +214,9 @@ fn a_search_without_an_index_is_explained_counted_and_listed() {
     let sample = json(node, &["top", "--count", "1"]);
     assert_eq!(sample["searches"][0]["filter"], "(description=?)");
     assert_eq!(sample["searches"][0]["unindexed"], 1);
+    for _ in 0..100 {
+        client.search(&search(SUFFIX, "(description=d7)")).unwrap().ok();
+    }
     let health = node.admin(&["healthcheck", "-o", "json"]);
     assert_eq!(health.status.code(), Some(1));
     let health: Value = serde_json::from_slice(&health.stdout).unwrap();

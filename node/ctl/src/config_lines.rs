@@ -79,6 +79,7 @@ pub fn read(text: &str) -> Result<ConfigFile, String> {
     if text.trim_start().starts_with('{') {
         let exported: Exported = serde_json::from_str(text).map_err(|error| error.to_string())?;
         exported.lines().try_for_each(|line| read_line(&line, 0, &mut parsed))?;
+        parsed.indexes.iter_mut().for_each(|index| index.source = "indexes".to_owned());
         return Ok(parsed);
     }
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {

@@ -5,5 +5,6 @@ mod clients;
 mod password_flood;
 mod peers;
 mod raft_log;
+mod startup;
 
 use bindery_tests::support;

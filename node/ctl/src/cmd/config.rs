@@ -128,7 +128,7 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
     // Indexes come first, because a unique attribute needs one.
     if !indexes.is_empty() {
         let indexes = crate::index_lines::in_file(indexes, file);
-        changed += connection.change(AddIndexesRequest { indexes }, Client::add_indexes).await.map_err(locate)?.added;
+        changed += connection.change(AddIndexesRequest { indexes }, Client::add_indexes).await?.added;
     }
     changed += change(&mut connection, changes, force).await.map_err(locate)?;
     Ok(changed)

@@ -168,14 +168,15 @@ impl Authority {
     fn read_key(dir: &Path) -> Result<KeyPair, String> {
         let path = dir.join("ca.key");
         let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let text = std::fs::read_to_string(&path).map_err(|error| failed(&error))?;
-        KeyPair::from_pem(&text).map_err(|error| failed(&error))
+        let key = bindery_ctl::tls::private_key(&path).map_err(|error| error.to_string())?;
+        let advice = "signing needs an RSA, P-256, P-384 or Ed25519 key in PKCS#8 form, as \"openssl pkey\" writes it";
+        KeyPair::try_from(&key).map_err(|_| failed(&advice))
     }
 
     /// Loads the CA certificate at `path`, which must match `key`.
     fn new(path: &Path, key: KeyPair) -> Result<Authority, String> {
         let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let pem = std::fs::read_to_string(path).map_err(|error| failed(&error))?;
+        let pem = bindery_ctl::text_file::read(path).map_err(|error| error.to_string())?;
         let certificate = show::read(path)?;
         let (cluster, is_own) = {
             let (_, parsed) = X509Certificate::from_der(&certificate.der).map_err(|error| failed(&error))?;

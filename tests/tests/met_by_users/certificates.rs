@@ -1,0 +1,131 @@
+//! Certificates and keys as other tools create and save them.
+
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use bindery_tests::client::{Client, search};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+
+use crate::editors::edited;
+use crate::support::*;
+
+fn openssl(node: &Node, arguments: &str) -> Vec<u8> {
+    let output = Command::new("openssl").args(arguments.split(' ')).current_dir(&node.directory).output().unwrap();
+    succeeds(&output, "");
+    output.stdout
+}
+
+/// Creates NAME.crt and NAME.key on the curve P-521, and returns the certificate.
+fn issue(node: &Node, name: &str, options: &str) -> String {
+    let key = format!("-newkey ec -pkeyopt ec_paramgen_curve:P-521 -nodes -keyout {name}.key");
+    let pem = openssl(node, &format!("req -x509 {key} -subj /CN={name} {options}"));
+    file(node, &format!("{name}.crt"), &pem);
+    String::from_utf8(pem).unwrap()
+}
+
+const LEAF: &str = "-addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1";
+
+#[test]
+fn u26_a_glued_chain_in_the_wrong_order_is_sent_whole_with_p521_keys() {
+    let mut cluster = ProcessCluster::prepare(single());
+    let node = &mut cluster.nodes[0];
+    let root = issue(node, "root", "-sha512");
+    let middle = issue(node, "middle", "-sha384 -CA root.crt -CAkey root.key");
+    let host = issue(node, "host", &format!("{LEAF} -CA middle.crt -CAkey middle.key"));
+    let cert = file(node, "chain.crt", [root.trim(), middle.trim(), &host].concat());
+    let key = file(node, "sec1.key", openssl(node, "ec -in host.key"));
+    edit_config(node, |config| {
+        format!("{config}[ldap.tls]\ncert = {cert:?}\nkey = {key:?}\n")
+            .replace("listen = [", &format!("listen = [\"ldaps://{}\", ", node.ldaps))
+    });
+    node.start();
+    cluster.wait_ready(Duration::from_secs(60));
+    let node = &cluster.nodes[0];
+    for version in ["-tls1_2", "-tls1_3"] {
+        let shown =
+            openssl(node, &format!("s_client {version} -verify_return_error -CAfile root.crt -connect {}", node.ldaps));
+        has(&String::from_utf8_lossy(&shown).replace(' ', ""), "1s:CN=middle");
+    }
+    Client::ldaps(node.ldaps, &node.directory.join("root.crt")).unwrap();
+    // An authority with the same name but another key has not signed the chain.
+    issue(node, "root", "-sha512");
+    assert!(Client::ldaps(node.ldaps, &node.directory.join("root.crt")).is_err());
+}
+
+fn status(node: &Node, ca: &[u8], cert: &[u8], key: &[u8]) -> Output {
+    let [ca, cert, key] = [file(node, "my.ca", ca), file(node, "my.crt", cert), file(node, "my.key", key)];
+    bindery(&["status", "--endpoint", &node.grpc.to_string(), "--ca", &ca, "--cert", &cert, "--key", &key])
+        .output()
+        .unwrap()
+}
+
+#[test]
+fn u26_certificates_and_keys_work_however_they_are_saved_or_the_cause_is_named() {
+    let cluster = ProcessCluster::start(ClusterOptions { tls: true, ..single() });
+    let node = &cluster.nodes[0];
+    let [ca, cert, key] = ["ca.crt", "tls.crt", "tls.key"].map(|name| {
+        let pem = std::fs::read_to_string(cluster.certificates().join("admin").join(name)).unwrap();
+        file(node, name, &pem);
+        pem
+    });
+    let forms = |pem: &str, command: &str| {
+        let mut forms = edited(pem);
+        forms.extend([pem.replace(" CERT", " X509 CERT"), pem.replace('\n', " "), format!("{pem:?}")].map(Vec::from));
+        forms.extend(["-outform DER", "-text"].map(|option| openssl(node, &format!("{command} {option}"))));
+        forms
+    };
+    let pairs = forms(&cert, "x509 -in tls.crt").into_iter().zip(forms(&key, "pkey -in tls.key"));
+    for (ca, (cert, key)) in forms(&ca, "x509 -in ca.crt").iter().zip(pairs) {
+        succeeds(&status(node, ca, &cert, &key), "is the leader");
+    }
+
+    let pkcs12 = openssl(node, "pkcs12 -export -in tls.crt -inkey tls.key -passout pass:x");
+    // OpenSSL 3.2 no longer creates version 1, so change the version field.
+    let mut version_1 = openssl(node, "x509 -in tls.crt -outform DER");
+    let at = version_1.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
+    version_1[at + 4] = 0;
+    for (cert, cause) in [
+        (pkcs12.clone(), "this is a PKCS#12 file"),
+        (version_1, "this is an X.509 version 1 certificate"),
+        (openssl(node, "crl2pkcs7 -nocrl -certfile tls.crt"), "line 1: this is a PKCS#7"),
+        (openssl(node, "crl2pkcs7 -nocrl -certfile tls.crt -outform DER"), "this is a PKCS#7"),
+        (openssl(node, "req -new -key tls.key -subj /CN=x"), "line 1: this is a signing request"),
+        (format!("\n{}", &cert[..200]).into(), "line 2: the block that starts here is damaged"),
+        (cert.replace("-----", "—–").into(), "line 1: replace the typographic dashes"),
+        (key.clone().into(), "line 1: expected a certificate"),
+        (ca.clone().into(), "no certificate in this file belongs with the key"),
+    ] {
+        fails(&status(node, ca.as_bytes(), &cert, key.as_bytes()), &format!("my.crt: {cause}"));
+    }
+    for (key, cause) in [
+        (pkcs12, "this is a PKCS#12 file"),
+        (openssl(node, "pkey -in tls.key -aes128 -passout pass:word"), "line 1: the key is encrypted"),
+        (openssl(node, "ec -in tls.key -aes128 -passout pass:word"), "line 1: the key is encrypted"),
+        (openssl(node, "pkcs8 -topk8 -in tls.key -outform DER -passout pass:word"), "the key is encrypted"),
+        (openssl(node, "ecparam -genkey -name secp256k1"), "the key is damaged or of an unsupported kind"),
+    ] {
+        fails(&status(node, ca.as_bytes(), cert.as_bytes(), &key), &format!("my.key: {cause}"));
+    }
+}
+
+#[test]
+fn u139_client_ca_also_guards_plain_listeners() {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { tls: true, ..single() });
+    let certs = cluster.certificates();
+    let node = &mut cluster.nodes[0];
+    edit_config(node, |config| {
+        config.replace("[ldap.tls]", &format!("[ldap.tls]\nclient_ca = {:?}", certs.join("ca.crt")))
+    });
+    node.start();
+    eventually(node, |node| answers(node, "/ready", 200, ""));
+    Client::connect(node.ldap).unwrap().search(&search(SUFFIX, "(cn=x)")).unwrap().outcome.is(13);
+    let mut whoami = Command::new("ldapwhoami");
+    whoami.args(["-x", "-ZZ", "-H", &node.url()]).env("LDAPTLS_CACERT", certs.join("ca.crt"));
+    fails(&whoami.output().unwrap(), "");
+    whoami.env("LDAPTLS_CERT", certs.join("viewer/tls.crt")).env("LDAPTLS_KEY", certs.join("viewer/tls.key"));
+    succeeds(&whoami.output().unwrap(), "anonymous");
+    node.stop();
+    edit_config(node, |config| config.replace(&node.url(), &format!("{}?allow_plain", node.url())));
+    node.start();
+    eventually(node, |node| Client::admin(node.ldap).is_ok());
+}

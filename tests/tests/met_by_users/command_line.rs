@@ -1,0 +1,164 @@
+//! What the administration commands print, and how they end.
+
+use bindery_tests::client::{Client, search};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_wire::request::ChangeOperation;
+use serde_json::Value;
+
+use crate::support::*;
+
+fn finding(node: &Node, check: &str) -> Value {
+    let health: Value = serde_json::from_slice(&node.admin(&["healthcheck", "-o", "json"]).stdout).unwrap();
+    health["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == check).unwrap().clone()
+}
+
+#[test]
+fn u82_local_status_does_not_judge_nodes_that_it_never_asked() {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 2, ..single() });
+    for format in ["table", "json"] {
+        let status = text(&cluster.nodes[0].admin(&["status", "--local", "-o", format]));
+        assert!(status.contains("not asked") && !status.contains("unreachable"), "{status}");
+    }
+}
+
+#[test]
+fn u82_feature_raise_fails_while_a_node_is_not_upgraded() {
+    let Some(released) = std::env::var_os("BINDERY_RELEASED") else {
+        return eprintln!("SKIPPED: this test needs BINDERY_RELEASED");
+    };
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..single() });
+    for node in &mut cluster.nodes {
+        let current = std::mem::replace(&mut node.program, released.clone().into());
+        node.start();
+        node.program = current;
+    }
+    cluster.wait_ready(std::time::Duration::from_secs(60));
+    let node = &mut cluster.nodes[0];
+    node.stop();
+    node.start();
+    eventually(node, |node| answers(node, "/ready?write", 200, ""));
+    fails(&node.admin(&["feature", "raise"]), "upgrade node2");
+}
+
+#[test]
+fn u90_the_limits_on_suffixes_and_rules_come_with_advice() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let suffixes: Vec<_> = (0..64).map(|n| format!("suffix o={n}")).collect();
+    fails(&node.admin(&["config", "apply", &file(node, "many", suffixes.join("\n"))]), "below a common suffix");
+    let refused = node.admin(&["access", "set", &file(node, "rules", HIDE_PASSWORDS.repeat(1_001))]);
+    fails(&refused, "line 1001: there are more than 1000 rules; combine");
+}
+
+#[test]
+fn u91_settings_are_exported_as_json_and_a_closed_pipe_is_no_error() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "log.access", "on"]);
+    let json = node.admin_ok(&["config", "export", "-o", "json"]);
+    assert_eq!(serde_json::from_str::<Value>(&json).unwrap()["suffixes"][0], SUFFIX);
+    node.admin_ok(&["config", "unset", "log.access"]);
+    has(&node.admin_ok(&["config", "apply", &file(node, "settings.json", json)]), "1 change made");
+
+    let unread = |line: &str| {
+        let (_, closed) = std::io::pipe().unwrap();
+        bindery(&line.split(' ').collect::<Vec<_>>()).stdout(closed).output().unwrap()
+    };
+    let (data, own) = (node.data().display().to_string(), node.directory.display());
+    node.admin_ok(&["backup", &format!("{own}/backup")]);
+    let connected =
+        ["config show", "status --watch", "top", "dump", "history"].map(|line| format!("{line} --data {data}"));
+    let local =
+        ["completions bash".to_owned(), format!("certs init {own}/certs a"), format!("dump --from {own}/backup")];
+    for line in connected.iter().chain(&local) {
+        let output = unread(line);
+        assert!(output.status.success() && !text(&output).contains("pipe"), "{line}: {}", text(&output));
+    }
+    fails(&unread(&format!("backup - --data {data}")), "the backup is incomplete");
+    assert_eq!(unread(&format!("healthcheck --data {own}")).status.code(), Some(3));
+}
+
+#[test]
+fn u118_a_wrong_endpoint_or_login_is_explained() {
+    let mut cluster = ProcessCluster::prepare(single());
+    let node = &mut cluster.nodes[0];
+    // The demo's setting.
+    edit_config(node, |config| config.replace("[grpc]", "[grpc]\ntrust_loopback = true"));
+    node.start();
+    eventually(node, |node| answers(node, "/ready", 200, ""));
+    for (endpoint, advice) in [
+        (node.ldap.to_string(), "not its LDAP or HTTP port"),
+        (node.http.to_string(), "not its LDAP or HTTP port"),
+        (node.url(), "not an LDAP URL"),
+        (format!("http://{}", node.grpc), "omit \"http://\""),
+        (node.grpc.ip().to_string(), "the port is missing"),
+        (node.data().join("admin.sock").display().to_string(), "pass its folder with --data"),
+    ] {
+        fails(&bindery(&["status", "--endpoint", &endpoint]).output().unwrap(), advice);
+    }
+    let (endpoint, password) = (node.grpc.to_string(), file(node, "pw", "secret"));
+    let login = |user: &str| {
+        bindery(&["status", "--endpoint", &endpoint, "--user", user, "--password-file", &password]).output().unwrap()
+    };
+    succeeds(&login(ADMIN_DN), "is the leader");
+    fails(&login("cn=nobody"), "wrong administrator name");
+    succeeds(&node.admin(&["status", "--user", "cn=nobody", "--password-file", &password]), "--user is not checked");
+}
+
+#[test]
+fn u119_one_cheap_search_without_an_index_is_no_warning() {
+    let cluster = loaded(single(), &people(1_010));
+    let node = &cluster.nodes[0];
+    let mut client = Client::admin(node.ldap).unwrap();
+    for (searches, level) in [(1, "ok"), (100, "warning")] {
+        for _ in 0..searches {
+            client.search(&search(SUFFIX, "(description=x)")).unwrap().ok();
+        }
+        let indexes = finding(node, "indexes");
+        has(&indexes.to_string(), "(description=?)");
+        assert_eq!(indexes["level"], level);
+    }
+}
+
+#[test]
+fn u119_an_even_number_of_voters_is_pointed_out() {
+    let cluster = ProcessCluster::three();
+    let leader = cluster.leader();
+    let (node, advice) = (&cluster.nodes[leader], "2 voters tolerate no more failures than 1");
+    eventually(node, |node| node.admin_ok(&["member", "list"]).matches("yes").count() == 3);
+    succeeds(&node.admin(&["member", "remove", &cluster.nodes[(leader + 1) % 3].name]), advice);
+    eventually(node, |node| finding(node, "members").to_string().contains(advice));
+}
+
+#[test]
+fn u140_no_output_contains_terminal_controls() {
+    let name = "x\u{9b}31m\u{202e}y";
+    let is_harmless = |text: &str| assert!(!text.contains(['\x1b', '\u{9b}', '\u{202e}']), "{text:?}");
+    for format in ["text", "json"] {
+        let options = ClusterOptions { extra: format!("[log]\nformat = '{format}'"), ..single() };
+        let cluster = loaded(options, &(people(0) + &person(name, HASH)));
+        let node = &cluster.nodes[0];
+        node.admin_ok(&["config", "set", "log.access", "on"]);
+        node.admin_ok(&["config", "set", "password.policy", &format!("cn={name}")]);
+        let change = (ChangeOperation::Add, "description", &["\x1b[31m"][..]);
+        Client::admin(node.ldap).unwrap().modify(&dn(name), &[change]).unwrap().ok();
+        let ldif = file(node, "bad.ldif", format!("dn: cn=\x1b[31m{name},{SUFFIX}\nobjectClass: \x1b[31m{name}\n"));
+        let rules = file(node, "rules", format!("access to attrs=\x1b[31m{name} by * read"));
+        let commands: [&[&str]; 6] = [
+            &["account", "show", &dn(name)],
+            &["healthcheck"],
+            &["config", "show"],
+            &["history"],
+            &["load", &ldif],
+            &["access", "set", &rules],
+        ];
+        for command in commands {
+            let shown = text(&node.admin(&[command, &["-o", &format.replace("text", "table")]].concat()));
+            has(&shown, "31m");
+            is_harmless(&shown);
+        }
+        is_harmless(&node.admin_ok(&["dump"]));
+        has(&node.output(), "31m");
+        is_harmless(&node.output());
+    }
+}
