@@ -13,6 +13,9 @@
 //! `ldap::session`, `ldap::dispatch` and `ldap::op`. A search then gets its view from
 //! `replica::read`. A write enters the log in `replica::write`, and `replica::machine` applies it.
 
+// These macros panic on a closed pipe and pass control characters through. Use `output`.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
+
 mod admin;
 mod cli;
 mod command;

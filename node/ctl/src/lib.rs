@@ -5,6 +5,9 @@
 //! [`connect`], [`CtlError`] and [`output`], which every command uses. Nodes also use [`tls`] and
 //! [`resolve`] to connect to each other.
 
+// These macros panic on a closed pipe and pass control characters through. Use `output`.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
+
 mod cmd;
 mod config_lines;
 pub mod connect;

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use bindery_ctl::output::grouped;
+use bindery_ctl::output::{self, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::{Directory, SnapshotReader};
 use bindery_raft::{MachineError, Peer, SystemRandomness, apply_whole_log};
@@ -65,12 +65,12 @@ pub fn main(args: &RecoverArgs) -> u8 {
     };
     match recover(&config) {
         Ok(index) => {
-            eprintln!(
+            output::note(&format!(
                 "{} is the only member of a new cluster, with everything up to log index {}\n\
                  start it; then empty the data directories of the other nodes and start them: they join automatically",
                 config.name,
                 grouped(index)
-            );
+            ));
             EXIT_DONE
         }
         Err(why) => {

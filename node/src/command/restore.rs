@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bindery_ctl::output::grouped;
+use bindery_ctl::output::{self, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::Restore;
 use bindery_raft::{NewCluster, SystemRandomness};
@@ -52,13 +52,13 @@ pub fn main(args: &RestoreArgs) -> u8 {
     };
     match restore(&args.file, &config) {
         Ok(index) => {
-            eprintln!(
+            output::note(&format!(
                 "restored log index {} into {} as the only member of a new cluster: {} at {}",
                 grouped(index),
                 config.data.display(),
                 config.name,
                 config.grpc.advertise
-            );
+            ));
             EXIT_DONE
         }
         Err(why) => {

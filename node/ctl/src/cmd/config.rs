@@ -141,7 +141,7 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
 pub async fn change(connection: &mut Connection, changes: Vec<Change>, force: bool) -> Result<u32, CtlError> {
     let changes = changes.into_iter().map(|change| ConfigChange { change: Some(change) }).collect();
     let reply = connection.change(ChangeConfigRequest { changes, guard_access: !force }, Client::change_config).await?;
-    reply.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    reply.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
     Ok(reply.changed)
 }
 

@@ -10,7 +10,7 @@ use super::receive::{Part, Source};
 pub use super::sink::Sink;
 use crate::connect::{Client, ConnectArgs};
 use crate::error::CtlError;
-use crate::output::grouped;
+use crate::output::{self, grouped};
 
 /// Export the directory as LDIF
 ///
@@ -69,7 +69,7 @@ impl DumpArgs {
     /// Prints the number of entries to standard error if `--out` was given.
     pub fn tell(&self, entries: u64) {
         if let Some(out) = &self.out {
-            eprintln!("{} entries written to {}", grouped(entries), out.display());
+            output::note(&format!("{} entries written to {}", grouped(entries), out.display()));
         }
     }
 }

@@ -106,10 +106,10 @@ pub(crate) async fn run(args: IndexArgs) -> Result<(), CtlError> {
             let reply = connection.change(ask, Client::drop_indexes).await?;
             let dropped = reply.dropped;
             if reply.rebuilt {
-                eprintln!(
+                output::note(
                     "warning: the leader will build the equality index again, because groups.member_of, \
                      references.attributes or ids.ranges needs it; to drop it for good, first change these \
-                     settings with \"bindery config set\""
+                     settings with \"bindery config set\"",
                 );
             }
             match args.format.output {

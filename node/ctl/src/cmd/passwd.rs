@@ -40,7 +40,7 @@ pub(crate) async fn run(args: PasswdArgs) -> Result<(), CtlError> {
     let mut connection = args.connect.connect().await?;
     let request = SetPasswordRequest { dn: args.dn.clone(), password: password.into() };
     if connection.change(request, Client::set_password).await?.guessable {
-        eprintln!("warning: this password is short or common, and easy to guess");
+        output::note("warning: this password is short or common, and easy to guess");
     }
     output::line(&format!("password changed for {whose}"))
 }

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use bindery_ctl::output;
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use serde::Serialize;
 
@@ -29,7 +30,10 @@ struct Printed<'a> {
 pub async fn run(plan: &Plan, format: Format, save: Option<&Path>) -> Result<u8, BenchError> {
     let mut points: Vec<Point> = Vec::new();
     if format == Format::Table {
-        println!("{:>12} {:>14} {:>10} {:>10} {:>10}", "connections", "operations/s", "p50 ms", "p99 ms", "refused");
+        output::say(&format!(
+            "{:>12} {:>14} {:>10} {:>10} {:>10}",
+            "connections", "operations/s", "p50 ms", "p99 ms", "refused"
+        ));
     }
     let (mut clients, mut too_many) = (Vec::new(), None);
     while let Some(connections) = next(&points) {
@@ -50,7 +54,7 @@ pub async fn run(plan: &Plan, format: Format, save: Option<&Path>) -> Result<u8,
         };
         if format == Format::Table {
             let Point { connections, rate_per_s, p50_ms, p99_ms, refused } = &point;
-            println!("{connections:>12} {rate_per_s:>14.0} {p50_ms:>10.3} {p99_ms:>10.3} {refused:>10}");
+            output::say(&format!("{connections:>12} {rate_per_s:>14.0} {p50_ms:>10.3} {p99_ms:>10.3} {refused:>10}"));
         }
         points.push(point);
     }
@@ -58,13 +62,13 @@ pub async fn run(plan: &Plan, format: Format, save: Option<&Path>) -> Result<u8,
     let printed = Printed { kind: plan.kind.name(), outstanding: plan.outstanding, cores, points: &points };
     let json = serde_json::to_string_pretty(&printed).expect("numbers and strings always serialise");
     if format == Format::Json {
-        println!("{json}");
+        output::say(&json);
     } else if let (Some(peak), Some(last)) = (peak(&points), points.last()) {
         let share = 100.0 * last.rate_per_s / peak.rate_per_s;
-        println!(
+        output::say(&format!(
             "highest rate with {} connections; with {} it is {share:.0} % of that",
             peak.connections, last.connections
-        );
+        ));
     }
     if let Some(connections) = too_many {
         print_error(&format!("the server takes fewer than {connections} connections, so the curve ends early"));

@@ -15,6 +15,7 @@ mod workload;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bindery_ctl::output;
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED, EXIT_UNREACHABLE};
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
@@ -165,9 +166,8 @@ fn print(plan: &Plan, outcome: &Outcome, format: Format) {
     let rate = outcome.done as f64 / seconds;
     let latency = |q: f64| outcome.latency.quantile_us(q) as f64 / 1000.0;
     match format {
-        Format::Json => println!(
-            "{}",
-            serde_json::json!({
+        Format::Json => output::say(
+            &serde_json::json!({
                 "kind": plan.kind.name(),
                 "connections": plan.connections,
                 "outstanding": plan.outstanding,
@@ -179,13 +179,14 @@ fn print(plan: &Plan, outcome: &Outcome, format: Format) {
                 "latency_ms": { "p50": latency(0.5), "p90": latency(0.9), "p99": latency(0.99), "max": latency(1.0) },
                 "cores": std::thread::available_parallelism().map_or(0, usize::from),
             })
+            .to_string(),
         ),
         Format::Table => {
-            println!(
+            output::say(&format!(
                 "{:<12} {:>12} {:>10} {:>10} {:>10} {:>10}",
                 "", "operations/s", "p50 ms", "p90 ms", "p99 ms", "max ms"
-            );
-            println!(
+            ));
+            output::say(&format!(
                 "{:<12} {:>12.0} {:>10.3} {:>10.3} {:>10.3} {:>10.3}",
                 plan.kind.name(),
                 rate,
@@ -193,13 +194,13 @@ fn print(plan: &Plan, outcome: &Outcome, format: Format) {
                 latency(0.9),
                 latency(0.99),
                 latency(1.0)
-            );
-            println!(
+            ));
+            output::say(&format!(
                 "{} operations, {} entries, {} refused in {seconds:.2} s on {} connections with {} outstanding each",
                 outcome.done, outcome.entries, outcome.refused, plan.connections, plan.outstanding
-            );
+            ));
             if let Some(refusal) = &outcome.first_refusal {
-                println!("first refusal: {refusal}");
+                output::say(&format!("first refusal: {refusal}"));
             }
         }
     }

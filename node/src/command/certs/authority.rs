@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use bindery_ctl::output;
 use bindery_ctl::tls::{Authorities, Identity, Role, TlsError};
 use bindery_raft::{Randomness, SystemRandomness};
 use rcgen::{
@@ -158,10 +159,10 @@ impl Authority {
         let pem = ca_certificate(&present.cluster, &key, AUTHORITY_DAYS);
         let pem = pem.map_err(|error| format!("{}: {error}", path.display()))?;
         Owner::new(None).write_in(dir, "ca.crt", pem.as_bytes(), false)?;
-        println!(
+        output::say(&format!(
             "{}: new certificate for {AUTHORITY_DAYS} days; LDAP clients need it before the old one expires",
             path.display()
-        );
+        ));
         Authority::new(&path, key)
     }
 
@@ -215,7 +216,7 @@ impl Authority {
         let owner = Owner::new(None);
         owner.write_in(dir, "ca.key", key.serialize_pem().as_bytes(), true)?;
         owner.write_in(dir, "ca.crt", pem.as_bytes(), false)?;
-        println!("{}: new authority for cluster {cluster:?}", path.display());
+        output::say(&format!("{}: new authority for cluster {cluster:?}", path.display()));
         Authority::new(&path, key)
     }
 

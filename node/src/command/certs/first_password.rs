@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use bindery_ctl::output;
 use bindery_model::password::{self, Scheme, Verdict};
 use bindery_raft::{Randomness, SystemRandomness};
 
@@ -38,7 +39,7 @@ fn generate(file: &Path) -> Result<Vec<u8>, String> {
     // Omit the trailing newline, because "ldapsearch -y" uses the whole file.
     let password = crate::password::generate(&SystemRandomness);
     Owner::new(None).write(file, password.as_bytes(), true)?;
-    println!("{}: generated the initial administrator password", file.display());
+    output::say(&format!("{}: generated the initial administrator password", file.display()));
     Ok(password.into_bytes())
 }
 

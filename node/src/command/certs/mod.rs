@@ -10,6 +10,7 @@ mod show;
 
 use std::path::{Path, PathBuf};
 
+use bindery_ctl::output;
 use bindery_ctl::tls::{Identity, Role, valid_name};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use clap::{Args, Subcommand};
@@ -196,10 +197,11 @@ fn provide(
         let (has_list, unlisted) = (!hosts.trim().is_empty(), names.lacks(present).join(", "));
         if has_list && !unlisted.is_empty() {
             match args.replace_hosts {
-                true => println!("{}: removing {unlisted}", dir.display()),
-                false => {
-                    println!("{}: still valid for {unlisted}; --replace-hosts removes unlisted hosts", dir.display())
-                }
+                true => output::say(&format!("{}: removing {unlisted}", dir.display())),
+                false => output::say(&format!(
+                    "{}: still valid for {unlisted}; --replace-hosts removes unlisted hosts",
+                    dir.display()
+                )),
             }
         }
         if !(has_list && args.replace_hosts) {
@@ -207,17 +209,20 @@ fn provide(
         }
     }
     if authority.has_valid_certificate(&dir, &names) {
-        println!("{}: kept", dir.display());
+        output::say(&format!("{}: kept", dir.display()));
         return Ok(());
     }
     authority.issue(&dir, &names, args.signing.days, owner)?;
-    println!("{}: new certificate for {} days", dir.display(), args.signing.days);
+    output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
     if let Some(present) = &present
         && let Ok(former) = &present.identity
         && former.role != identity.role
         && let Some(serial) = serial_of(&present.der)
     {
-        println!("{}: copies of {former} stay valid; run \"bindery certs revoke --serial {serial}\"", dir.display());
+        output::say(&format!(
+            "{}: copies of {former} stay valid; run \"bindery certs revoke --serial {serial}\"",
+            dir.display()
+        ));
     }
     Ok(())
 }
@@ -229,7 +234,7 @@ fn spread_authority(authority: &Authority, top: &Path, owner: &Owner) -> Result<
         let path = dir.join("ca.crt");
         if let Some(updated) = authority.updated_copy(&path) {
             owner.write(&path, updated.as_bytes(), false)?;
-            println!("{}: updated to the renewed CA certificate", path.display());
+            output::say(&format!("{}: updated to the renewed CA certificate", path.display()));
         }
     }
     Ok(())
@@ -250,9 +255,9 @@ fn renew(args: &RenewArgs) -> Result<(), String> {
         let names = Names::of(&present)?;
         if args.all || present.days_left() < RENEW_BELOW_DAYS || !authority.has_signed(&present) {
             authority.issue(&dir, &names, args.signing.days, &owner)?;
-            println!("{}: new certificate for {} days", dir.display(), args.signing.days);
+            output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
         } else {
-            println!("{}: kept, good for {} days", dir.display(), present.days_left());
+            output::say(&format!("{}: kept, good for {} days", dir.display(), present.days_left()));
         }
     }
     spread_authority(&authority, &args.dir, &owner)

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use bindery_ctl::output;
 use bindery_ctl::tls::{Identity, certificates, expiry_unix_s};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
@@ -100,6 +101,6 @@ fn print_certificate(path: &Path) -> Result<(), String> {
     };
     let hosts = present.dns.iter().cloned().chain(present.addresses.iter().map(ToString::to_string));
     let serial = serial_of(&present.der).unwrap_or_default();
-    println!("{}: {who}; {end}; {}; serial {serial}", path.display(), hosts.collect::<Vec<_>>().join(" "));
+    output::say(&format!("{}: {who}; {end}; {}; serial {serial}", path.display(), hosts.collect::<Vec<_>>().join(" ")));
     Ok(())
 }

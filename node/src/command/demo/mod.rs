@@ -3,12 +3,11 @@
 //! `plan` assigns ports and paths, `suffixes` finds the naming contexts in the user's LDIF files,
 //! and `process` supervises the nodes.
 
-/// Prints a line and ignores errors, so that a closed pipe does not stop the nodes.
+/// Formats and prints a line. A closed pipe does not stop the nodes.
 macro_rules! say {
-    ($($text:tt)*) => {{
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stdout(), $($text)*);
-    }};
+    ($($text:tt)*) => {
+        bindery_ctl::output::say(&format!($($text)*))
+    };
 }
 
 mod plan;
@@ -22,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use bindery_ctl::connect::{Client, ConnectArgs};
 use bindery_ctl::load::{LoadOptions, Report};
-use bindery_ctl::output::shell_word;
+use bindery_ctl::output::{self, shell_word};
 use bindery_ctl::{CtlError, EXIT_DONE, EXIT_REFUSED};
 use bindery_proto::admin::config_change::Change;
 use bindery_proto::admin::{
@@ -113,7 +112,7 @@ impl Drop for Home {
         if self.temporary
             && let Err(error) = std::fs::remove_dir_all(&self.dir)
         {
-            eprintln!("{} could not be removed: {error}", self.dir.display());
+            output::note(&format!("{} could not be removed: {error}", self.dir.display()));
         }
     }
 }

@@ -29,7 +29,7 @@ pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep
         }
         let fresh = dir.join(name(OffsetDateTime::now_utc()));
         if let Err(error) = single::write(connect, &fresh, false).await {
-            eprintln!("the backup failed: {error}\nretrying in {} s", RETRY_DELAY.as_secs());
+            output::note(&format!("the backup failed: {error}\nretrying in {} s", RETRY_DELAY.as_secs()));
             tokio::time::sleep(RETRY_DELAY.min(every)).await;
             continue;
         }
@@ -43,7 +43,7 @@ pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep
 pub(super) fn list(dir: &Path) -> Result<(), CtlError> {
     let present = backups(dir).map_err(|error| CtlError::file(dir, &error))?;
     if present.is_empty() {
-        eprintln!("{} has no files named {PREFIX}*{SUFFIX}", dir.display());
+        output::note(&format!("{} has no files named {PREFIX}*{SUFFIX}", dir.display()));
     }
     present.iter().try_for_each(|path| output::line(&path.display().to_string()))
 }

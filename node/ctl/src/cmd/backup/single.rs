@@ -28,11 +28,16 @@ pub(super) async fn write(connect: &ConnectArgs, path: &Path, local: bool) -> Re
     let request = connection.request(ConfirmBackupRequest {});
     if let Err(status) = connection.client.confirm_backup(request).await {
         let why = CtlError::of_change(&status);
-        eprintln!("the backup is complete, but \"bindery status\" will not show it: {why}");
+        output::note(&format!("the backup is complete, but \"bindery status\" will not show it: {why}"));
     }
     if path.as_os_str() != "-" {
         let BackupSummary { applied, bytes } = summary;
-        eprintln!("backup at log index {}: {} written to {}", grouped(applied), output::bytes(bytes), path.display());
+        output::note(&format!(
+            "backup at log index {}: {} written to {}",
+            grouped(applied),
+            output::bytes(bytes),
+            path.display()
+        ));
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use tonic::Status;
 
 use crate::connect::{Client, ConnectArgs};
 use crate::error::CtlError;
-use crate::output::FormatArgs;
+use crate::output::{self, FormatArgs};
 use filter::FilterArgs;
 
 /// Show who changed what, when and from where
@@ -82,7 +82,7 @@ pub(crate) async fn run(args: HistoryArgs) -> Result<(), CtlError> {
         )));
     }
     if is_empty {
-        eprintln!("no recorded change matches");
+        output::note("no recorded change matches");
     }
     Ok(())
 }

@@ -16,10 +16,10 @@ use crate::output::{self, Format, escaped};
 /// Prints a reply. Breaks if the reader of the output has left, as `head` does.
 pub fn reply(reply: &HistoryReply, format: Format) -> Result<ControlFlow<()>, CtlError> {
     if let Some(begins_us) = reply.begins_us {
-        eprintln!("the history reaches back only to {}", time(begins_us));
+        output::note(&format!("the history reaches back only to {}", time(begins_us)));
     }
     for warning in &reply.warnings {
-        eprintln!("warning: {}", escaped(warning));
+        output::note(&format!("warning: {}", escaped(warning)));
     }
     match write(reply, format) {
         Ok(()) => Ok(ControlFlow::Continue(())),

@@ -81,7 +81,7 @@ impl Watch {
                 Err(_) => break "the node is silent".to_owned(),
             };
             if std::mem::take(&mut is_first) {
-                eprintln!("watching on {}", connection.target);
+                output::note(&format!("watching on {}", connection.target));
             }
             if print::reply(&reply, self.format)?.is_break() {
                 return Ok(());
@@ -91,7 +91,7 @@ impl Watch {
         };
         let lost = format!("lost {}: {why}", connection.target);
         if self.last_reply.is_some() {
-            eprintln!("{lost}; reconnecting");
+            output::note(&format!("{lost}; reconnecting"));
         }
         Err(CtlError::Unreachable(lost))
     }

@@ -147,7 +147,7 @@ impl Report {
 
     pub(super) fn problem(&self, problem: &LoadProblem) {
         let place = if problem.dn.is_empty() { String::new() } else { format!(" {}:", problem.dn) };
-        self.bar.suspend(|| eprintln!("{}:{}:{place} {}", self.file, problem.line, problem.what));
+        self.bar.suspend(|| output::note(&format!("{}:{}:{place} {}", self.file, problem.line, problem.what)));
     }
 
     /// Lists a change that a mirror would make.
