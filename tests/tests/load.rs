@@ -249,7 +249,7 @@ const FAULTY: [Faulty; 8] = [
     },
     Faulty {
         name: "a file behind a URL",
-        tail: b"dn: uid=z,ou=Payroll,dc=example,dc=com\nobjectClass: account\nuid: z\njpegPhoto:< file:///etc/passwd\n",
+        tail: b"dn: uid=z,ou=Payroll,dc=example,dc=com\nobjectClass: account\nuid: z\njpegPhoto:< https://example.invalid/z.jpg\n",
         said: &["uid=z,ou=Payroll"],
     },
 ];

@@ -2,6 +2,7 @@
 
 mod authority;
 mod clients;
+mod loads;
 mod password_flood;
 mod peers;
 mod raft_log;

@@ -15,8 +15,10 @@ mod deployment;
 mod editors;
 mod environment;
 mod first_start;
+mod ldif_files;
 mod logins;
 mod migration_page;
+mod mirror;
 mod schema_files;
 mod stale;
 

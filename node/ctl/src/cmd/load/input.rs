@@ -84,18 +84,32 @@ fn decompressed(
     read.map_err(|error| CtlError::file(path, &error))?;
     let input = Cursor::new(front.clone()).chain(input);
     if front.starts_with(GZIP_MAGIC) {
-        return Ok((Box::new(flate2::bufread::MultiGzDecoder::new(input)), None));
+        return Ok((Box::new(Unpacking(flate2::bufread::MultiGzDecoder::new(input))), None));
     }
     if front.starts_with(ZSTD_MAGIC) {
-        return Ok((Box::new(Frames::new(input)), None));
+        return Ok((Box::new(Unpacking(Frames::new(input))), None));
     }
     if front.starts_with(XZ_MAGIC) {
-        return Ok((Box::new(lzma_rust2::XzReader::new_mem_limit(input, true, XZ_MEMORY_KIB_MAX)), None));
+        return Ok((Box::new(Unpacking(lzma_rust2::XzReader::new_mem_limit(input, true, XZ_MEMORY_KIB_MAX))), None));
     }
     if front.starts_with(BZIP2_MAGIC) {
-        return Ok((Box::new(bzip2::bufread::MultiBzDecoder::new(input)), None));
+        return Ok((Box::new(Unpacking(bzip2::bufread::MultiBzDecoder::new(input))), None));
     }
     Ok((Box::new(input), total))
+}
+
+/// Explains the errors of a decoder, which are as terse as "failed to fill whole buffer".
+struct Unpacking<R>(R);
+
+impl<R: Read> Read for Unpacking<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        self.0.read(buffer).map_err(|error| {
+            std::io::Error::new(
+                error.kind(),
+                format!("cannot decompress the file, which may be damaged or cut off: {error}"),
+            )
+        })
+    }
 }
 
 /// Sends the input in chunks. Blocks, and returns early if the node closes the stream.

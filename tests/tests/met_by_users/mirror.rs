@@ -1,0 +1,129 @@
+//! Repeated loads during a migration.
+
+use std::collections::BTreeSet;
+use std::process::Output;
+
+use bindery_tests::count::scaled;
+use bindery_tests::process::{Node, SUFFIX};
+
+use crate::support::*;
+
+fn mirror(node: &Node, ldif: &str, options: &[&str]) -> Output {
+    node.admin(&[&["load", "--mirror", &file(node, "export.ldif", ldif)], options].concat())
+}
+
+/// Returns an account whose UUID ends in `id`, and whose unique values are made from `number`.
+fn account(uid: &str, parent: &str, id: usize, number: usize) -> String {
+    format!(
+        "dn: uid={uid},{parent}\nobjectClass: inetOrgPerson\nobjectClass: posixAccount\nuid: {uid}\ncn: c\nsn: s\n\
+         uidNumber: {number}\ngidNumber: 1\nhomeDirectory: /\nmail: {number}@x\n\
+         entryUUID: 00000000-0000-4000-8000-{id:012}\n\n"
+    )
+}
+
+fn group(members: &[String]) -> String {
+    format!("dn: cn=g,{SUFFIX}\nobjectClass: groupOfNames\ncn: g\nmember: {}\n\n", members.join("\nmember: "))
+}
+
+fn make_unique(node: &Node) {
+    node.admin_ok(&["config", "set", "unique", "uid,mail,uidNumber"]);
+}
+
+/// Returns the lines of each entry, without those that the server generates.
+fn content(ldif: &str) -> BTreeSet<BTreeSet<&str>> {
+    let generated = ["creat", "modif", "structural", "entry"];
+    let is_given = |line: &&str| line.contains("00000000-") || !generated.iter().any(|start| line.starts_with(start));
+    ldif.split_terminator("\n\n").map(|entry| entry.lines().filter(is_given).collect()).collect()
+}
+
+#[test]
+fn u45_a_mirror_changes_only_what_differs_and_only_in_its_subtrees() {
+    let top = dn("top");
+    let below = |uid: &str| format!("uid={uid},{top}");
+    let same = account("top", SUFFIX, 1, 1) + &person("clear", "secret");
+    let before = [account("old", &top, 2, 2), account("gone", &top, 3, 3), account("edited", &top, 4, 4)].concat();
+    let outside = account("outside", SUFFIX, 5, 5) + &group(&[below("old"), below("gone")]);
+    let cluster = loaded(single(), &[TOP, &same, &before, &outside].concat());
+    let node = &cluster.nodes[0];
+    make_unique(node);
+    fails(&node.admin(&["load", &file(node, "again.ldif", TOP)]), "--existing replace");
+    let untouched = || node.admin_ok(&["dump", "--filter", "(|(uid=top)(uid=clear)(uid=outside))"]);
+    let (dump, kept) = (node.admin_ok(&["dump"]), untouched());
+
+    let after =
+        [same, account("new", &below("unit"), 2, 2), account("unit", &top, 6, 3), account("edited", &top, 4, 7)]
+            .concat();
+    let plan = mirror(node, &after, &["--dry-run"]);
+    succeeds(&plan, "1 to add, 1 to replace, 1 to rename, 1 to delete, 2 unchanged");
+    succeeds(&plan, &format!("would delete {}", below("gone")));
+    fails(&mirror(node, &after.replace("7@x", "5@x"), &[]), "mail is unique");
+    fails(&mirror(node, &(after.clone() + &account("child", &below("gone"), 8, 8)), &[]), "would be deleted");
+    assert_eq!(node.admin_ok(&["dump"]), dump);
+
+    succeeds(&mirror(node, &after, &[]), "1 entry added, 1 replaced, 1 renamed, 1 deleted, 2 unchanged");
+    assert_eq!(untouched(), kept);
+    assert_eq!(found(node, &format!("(member=uid=new,{})", below("unit"))), Some(1), "the group follows the rename");
+    succeeds(&mirror(node, &after, &[]), "0 entries added, 5 unchanged");
+}
+
+#[test]
+fn u45_a_mirror_refuses_input_that_looks_incomplete() {
+    let cluster = loaded(single(), &people(20));
+    let node = &cluster.nodes[0];
+    let dump = node.admin_ok(&["dump"]);
+    fails(&mirror(node, "", &[]), "no entries");
+    fails(&mirror(node, &people(9), &[]), "--max-deletions 11");
+    fails(&mirror(node, &people(19), &["--max-deletions", "0"]), "--max-deletions 1");
+    fails(&mirror(node, people(20).trim_end(), &[]), "no line break");
+    fails(&mirror(node, &people(20).replace("sn: u7\n", ""), &[]), "nothing was changed");
+    assert_eq!(node.admin_ok(&["dump"]), dump);
+    succeeds(&mirror(node, &people(9), &["--max-deletions", "11"]), "11 deleted");
+    assert_eq!(found(node, "(uid=*)"), Some(9));
+}
+
+#[test]
+fn u45_a_mirror_reaches_any_arrangement_of_names_parents_and_unique_values() {
+    let cluster = loaded(single(), TOP);
+    let node = &cluster.nodes[0];
+    make_unique(node);
+    let mut state = 1_u64;
+    let mut random = |end: usize| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state >> 33) as usize % end
+    };
+    let mut columns = [[0, 1, 2, 3, 4, 5, 6, 7]; 3];
+    let mut parents = [0; 6];
+    for round in 0..scaled(20, 1_000) {
+        for _ in 0..=random(8) {
+            columns[random(3)].swap(random(8), random(8));
+        }
+        let moved = random(6);
+        parents[moved] = random(moved + 1);
+        let (mut ldif, mut names) = (TOP.to_owned(), vec![SUFFIX.to_owned()]);
+        for (at, parent) in parents.iter().enumerate() {
+            let uid = format!("{}{}", if random(10) == 0 { 'U' } else { 'u' }, columns[0][at]);
+            ldif += &account(&uid, &names[*parent], columns[1][at], columns[2][at]);
+            names.push(format!("uid={uid},{}", names[*parent]));
+        }
+        ldif += &group(&names[4..]);
+        succeeds(&mirror(node, &ldif, &[]), "");
+        assert_eq!(content(&node.admin_ok(&["dump", "--no-wrap"])), content(&ldif), "round {round}");
+    }
+}
+
+#[test]
+fn u45_a_load_names_the_suffixes_that_it_left_empty() {
+    let cluster = bindery_tests::process::ProcessCluster::start(single());
+    cluster.nodes[0].admin_ok(&["suffix", "add", "o=second"]);
+    has(&load(&cluster.nodes[0], TOP), "o=second is still empty");
+}
+
+#[test]
+fn a_skipped_entry_claims_no_unique_value() {
+    let cluster = loaded(single(), &(TOP.to_owned() + &account("a", SUFFIX, 1, 1)));
+    let node = &cluster.nodes[0];
+    make_unique(node);
+    let skip = |ldif: String| node.admin(&["load", "--existing", "skip", &file(node, "more.ldif", ldif)]);
+    fails(&skip(account("a", SUFFIX, 1, 2) + &account("b", SUFFIX, 2, 1)), "is unique");
+    succeeds(&skip(account("a", SUFFIX, 1, 2) + &account("b", SUFFIX, 2, 2)), "1 entry added, 1 skipped");
+}
