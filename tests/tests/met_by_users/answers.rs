@@ -257,9 +257,9 @@ fn u48_language_ranges_and_dn_relations_select() {
 fn u86_the_work_per_value_does_not_grow_with_a_list_of_terms() {
     let lines = |count, width| (0..count).map(|n| format!("l: {n:0>width$}\n")).collect::<String>() + "l: last";
     let cluster =
-        loaded(single(), &(people(1) + &person_with("long", &lines(200, 256)) + &person_with("many", &lines(300, 1))));
+        loaded(single(), &(people(1) + &person_with("long", &lines(240, 256)) + &person_with("many", &lines(300, 1))));
     let mut client = admin(&cluster.nodes[0]);
-    let terms = |form: &str| (0..11_000).map(|n| form.replace('#', &n.to_string())).collect::<String>();
+    let terms = |form: &str| (0..9_000).map(|n| form.replace('#', &n.to_string())).collect::<String>();
     assert_eq!(count(&mut client, &format!("(|{}(l=LAST))", terms("(l=x#)"))), 2);
     assert_eq!(count(&mut client, &format!("(&(uid=*)(!(|{}(l=299))))", terms("(l=x#)"))), 2);
     assert_eq!(count(&mut client, &format!("(&{}(l=*AS*))", "(!(l=*y*))(!(l=y))".repeat(5))), 2);
