@@ -31,7 +31,7 @@ pub struct ReadView {
     pub(crate) applied_index: u64,
     /// The time of the last command.
     pub(crate) time_us: u64,
-    feature_level: u32,
+    pub(crate) feature_level: u32,
     pub(crate) history: Option<History>,
     pub(crate) repairs: Arc<Vec<Repair>>,
 }
