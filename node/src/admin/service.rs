@@ -414,7 +414,8 @@ impl admin_server::Admin for AdminService {
     async fn lock_account(&self, request: Request<LockAccountRequest>) -> Result<Response<LockAccountReply>, Status> {
         let client = audit::client(&request);
         let request = audit::about(request, |asked| asked.dn.clone());
-        let (command, changed) = account::lock(&self.view().await?, &request.dn).map_err(convert::of_refusal)?;
+        let (command, changed) =
+            account::lock(&self.shared.view_for_change().await?, &request.dn).map_err(convert::of_refusal)?;
         self.write_for(&client, command).await?;
         Ok(Response::new(LockAccountReply { changed }))
     }
