@@ -24,8 +24,11 @@ int fdatasync(int file) { return fsync(file); }
 "#;
 
 #[test]
-#[ignore = "waits for a timeout of one minute"]
 fn a_bulk_load_on_two_nodes_gives_up_on_a_hung_disk() {
+    // This waits for a timeout of one minute.
+    if crate::peers::is_small_run() {
+        return;
+    }
     let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..ClusterOptions::default() });
     let hung = &mut cluster.nodes[1];
     let mut compile = Command::new("cc");
