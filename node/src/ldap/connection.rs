@@ -32,8 +32,6 @@ pub struct Connection {
     pub(super) last_login: LastLogin,
     /// The account and the log index at which its access was last found to have no end.
     unrestricted: Option<(u64, u64)>,
-    /// The current write has passed this node's own checks and was handed to the log.
-    pub(super) has_proposed: bool,
     /// Encoded responses that have not been sent yet.
     pub(super) output: Vec<u8>,
     /// The cookie of the last page sent, and what the next page can reuse.
@@ -57,7 +55,6 @@ impl Connection {
             must_change: false,
             last_login: LastLogin::Never,
             unrestricted: None,
-            has_proposed: false,
             output: Vec::new(),
             paged_memo: None,
             turn: None,

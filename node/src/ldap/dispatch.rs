@@ -94,18 +94,20 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
         Request::Abandon(_) => return Step::Answered,
         Request::Compare(request) => (ResponseTag::Compare, op::compare::compare(connection, request, &controls).await),
         Request::Add(request) => {
-            let prepared = Box::pin(Update::Add(request).run(connection, &controls)).await;
+            let prepared = Box::pin(Update::Add(request).prepare(connection, &controls)).await;
             return PreparedWrite::step(connection, &message, ResponseTag::Add, controls, prepared);
         }
         Request::Delete(request) => {
-            (ResponseTag::Delete, Box::pin(Update::Delete(request).run(connection, &controls)).await)
+            let prepared = Box::pin(Update::Delete(request).prepare(connection, &controls)).await;
+            return PreparedWrite::step(connection, &message, ResponseTag::Delete, controls, prepared);
         }
         Request::Modify(request) => {
-            let prepared = Box::pin(Update::Modify(request).run(connection, &controls)).await;
+            let prepared = Box::pin(Update::Modify(request).prepare(connection, &controls)).await;
             return PreparedWrite::step(connection, &message, ResponseTag::Modify, controls, prepared);
         }
         Request::ModifyDn(request) => {
-            (ResponseTag::ModifyDn, Box::pin(Update::ModifyDn(request).run(connection, &controls)).await)
+            let prepared = Box::pin(Update::ModifyDn(request).prepare(connection, &controls)).await;
+            return PreparedWrite::step(connection, &message, ResponseTag::ModifyDn, controls, prepared);
         }
         Request::Extended(request) => {
             let (answer, value) = Box::pin(op::extended::extended(connection, request, &controls)).await;
@@ -123,7 +125,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
     Step::Answered
 }
 
-/// An add or modify after its early checks.
+/// A write after its early checks.
 pub struct PreparedWrite {
     id: i32,
     tag: ResponseTag,

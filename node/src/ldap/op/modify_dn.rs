@@ -1,33 +1,24 @@
 //! Modify DN (RFC 4511 4.9).
 
+use bindery_directory::command::Command;
 use bindery_directory::op::modify_dn;
 use bindery_wire::request::ModifyDnRequest;
 
 use super::request::{dn_text, require_here};
-use super::write::answer_write;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
 
-/// Renames an entry, or moves a subtree.
-pub async fn modify_dn(
-    connection: &mut Connection,
+/// Builds the command that renames an entry, or moves a subtree.
+pub fn modify_dn(
+    connection: &Connection,
     request: &ModifyDnRequest<'_>,
     controls: &RequestControls,
-) -> Answer {
-    let places = std::iter::once(request.dn).chain(request.new_superior);
-    if let Some(answer) = places.map(|dn| require_here(connection, dn, controls)).find_map(Result::err) {
-        return answer;
+) -> Result<Command, Answer> {
+    for dn in std::iter::once(request.dn).chain(request.new_superior) {
+        require_here(connection, dn, controls)?;
     }
-    let request = match convert(request) {
-        Ok(request) => request,
-        Err(answer) => return answer,
-    };
-    let view = connection.server.reads.latest();
-    match modify_dn::prepare(&view, &connection.identity, request) {
-        Ok(command) => answer_write(connection, command, controls).await,
-        Err(error) => error.into(),
-    }
+    Ok(modify_dn::prepare(&connection.server.reads.latest(), &connection.identity, convert(request)?)?)
 }
 
 fn convert(request: &ModifyDnRequest<'_>) -> Result<modify_dn::ModifyDnRequest, Answer> {

@@ -1,9 +1,10 @@
-//! Runs Add, Delete, Modify and Modify DN so that a lagging node refuses nothing that the others
-//! would accept.
+//! Prepares Add, Delete, Modify and Modify DN so that a lagging node refuses nothing that the
+//! others would accept.
 //!
 //! A write is prepared on the local state without a read barrier, because apply checks it again.
 //! Nothing checks a refusal again, so only a refusal pays for the barrier.
 
+use bindery_directory::command::Command;
 use bindery_wire::request::{AddRequest, DeleteRequest, ModifyDnRequest, ModifyRequest};
 use bindery_wire::result_code::ResultCode;
 
@@ -23,29 +24,24 @@ pub enum Update<'a> {
 }
 
 impl Update<'_> {
-    /// Performs the request. Repeats it if this node refused it on a state that proves outdated.
-    pub async fn run(self, connection: &mut Connection, controls: &RequestControls) -> Answer {
+    /// Builds the command. Tries again if this node refused it on a state that proves outdated.
+    pub async fn prepare(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
         // These must run only once, because a wrong old password counts as a failed login.
         if self.changes_password(connection) {
-            return match connection.catch_up().await {
-                Ok(_) => self.perform(connection, controls).await,
-                Err(answer) => answer,
-            };
+            connection.catch_up().await?;
+            return self.attempt(connection, controls).await;
         }
         let seen = connection.server.reads.latest().applied_index();
-        connection.has_proposed = false;
-        let answer = self.perform(connection, controls).await;
+        let refusal = match self.attempt(connection, controls).await {
+            Ok(command) => return Ok(command),
+            Err(refusal) => refusal,
+        };
         let is_about_state =
-            ![ResultCode::BUSY, ResultCode::UNAVAILABLE, ResultCode::PROTOCOL_ERROR].contains(&answer.code());
-        if connection.has_proposed || !is_about_state {
-            return answer;
+            ![ResultCode::BUSY, ResultCode::UNAVAILABLE, ResultCode::PROTOCOL_ERROR].contains(&refusal.code());
+        if !is_about_state || connection.catch_up().await?.applied_index() == seen {
+            return Err(refusal);
         }
-        match connection.catch_up().await {
-            Ok(view) if view.applied_index() == seen => return answer,
-            Ok(_) => {}
-            Err(answer) => return answer,
-        }
-        self.perform(connection, controls).await
+        self.attempt(connection, controls).await
     }
 
     fn changes_password(self, connection: &Connection) -> bool {
@@ -57,12 +53,12 @@ impl Update<'_> {
             .any(|change| password::is_password(&view, &description_text(change.modification.description)))
     }
 
-    async fn perform(self, connection: &mut Connection, controls: &RequestControls) -> Answer {
+    async fn attempt(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
         match self {
             Update::Add(request) => add::add(connection, request, controls).await,
-            Update::Delete(request) => delete::delete(connection, request, controls).await,
+            Update::Delete(request) => delete::delete(connection, request, controls),
             Update::Modify(request) => modify::modify(connection, request, controls).await,
-            Update::ModifyDn(request) => modify_dn::modify_dn(connection, request, controls).await,
+            Update::ModifyDn(request) => modify_dn::modify_dn(connection, request, controls),
         }
     }
 }

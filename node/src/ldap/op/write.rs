@@ -12,7 +12,6 @@ use crate::replica::write::Written;
 pub async fn replicate(connection: &mut Connection, command: Command) -> Result<Written, Answer> {
     connection.require_active_now()?;
     let command = Command { client: connection.link.address(), ..command };
-    connection.has_proposed = true;
     let written = connection.server.writes.write(command).await?;
     connection.wrote(written.index);
     if written.done.repair != 0 {
