@@ -48,9 +48,6 @@ pub const EVICTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The idle timeout of a bound connection. Pooled connections can be idle for hours.
 pub const IDLE_BOUND: Duration = Duration::from_secs(4 * 3600);
 
-/// A search may run for this long without a turn (`ldap::lane`), after its first 64 candidates. A
-/// thousand searches that arrive at once can each take this before a login is served.
-pub const SEARCH_FREE: Duration = Duration::from_micros(50);
 /// A search yields its thread after running for this long.
 pub const SEARCH_SLICE: Duration = Duration::from_millis(4);
 /// A search of up to this many slices (about 20 ms) is not throttled, because a user may be

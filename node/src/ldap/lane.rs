@@ -1,6 +1,6 @@
 //! Throttles long searches in favour of short requests.
 //!
-//! A search that outlasts [`limits::SEARCH_FREE`] needs a [`Turn`] for each slice. There is one
+//! A search with more than a few dozen candidates needs a [`Turn`] for each slice. There is one
 //! turn per core, so the other threads stay free for short requests. Each client has only as many
 //! places in the queue for turns, so its thousand searches delay others no more than a few do.
 //!

@@ -130,8 +130,10 @@ impl WriteTxn {
 
     /// Removes a record and returns whether it existed.
     pub fn delete(&mut self, tree: TreeId, key: &[u8]) -> Result<bool, StoreError> {
+        self.usable()?;
+        check_key(key)?;
         // Look the key up first, so that deleting a missing key copies no pages.
-        if self.get(tree, key, |_| ())?.is_none() {
+        if !search::contains(self.pages.cache(), self.root(tree), key)? {
             return Ok(false);
         }
         self.change(|txn| {

@@ -45,7 +45,11 @@ fn logins_stay_fast_beside_a_thousand_unindexed_searches() {
             began.elapsed()
         };
         let end = Instant::now() + Duration::from_secs(scaled(1, 10) as u64);
-        let mut times: Vec<Duration> = (0..).take_while(|_| Instant::now() < end).map(time_login).collect();
+        // A slow machine gets more time for a useful number of samples.
+        let mut times: Vec<Duration> = (0..)
+            .take_while(|n| Instant::now() < end + Duration::from_secs(if *n < 50 { 10 } else { 0 }))
+            .map(time_login)
+            .collect();
         times.sort();
         // Other tests share the machine in the small size.
         let percentile = scaled(75, 99);

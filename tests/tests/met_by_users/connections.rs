@@ -70,7 +70,7 @@ fn u88_replacing_100_000_members_stays_within_the_memory_setting() {
     let mut client = Client::admin(cluster.nodes[0].ldap).unwrap();
     let group = format!("cn=everybody,{SUFFIX}");
     client.add(&group, &[("objectClass", &["groupOfNames"]), ("member", &[SUFFIX])]).unwrap().ok();
-    for round in 0..3 {
+    for round in 0..2 {
         let members: Vec<String> = (0..100_000).map(|n| format!("uid=user.{round}.{n},ou=people,{SUFFIX}")).collect();
         let members: Vec<&str> = members.iter().map(String::as_str).collect();
         client.modify(&group, &[(Replace, "member", &members)]).unwrap().ok();

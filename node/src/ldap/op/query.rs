@@ -137,9 +137,7 @@ impl Query {
             let since = *first_check.get_or_insert(now);
             if self.is_late(now) {
                 Check::TimeUp
-            } else if now - since >= limits::SEARCH_SLICE.max(since - began)
-                || (now - since >= limits::SEARCH_FREE && !has_turn())
-            {
+            } else if now - since >= limits::SEARCH_SLICE.max(since - began) || !has_turn() {
                 Check::Pause
             } else {
                 Check::Continue

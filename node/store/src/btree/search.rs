@@ -39,7 +39,25 @@ pub fn get<R>(
     cache: &Cache,
     root: Option<PagePtr>,
     key: &[u8],
-    mut read: impl FnMut(&[u8]) -> R,
+    read: impl FnMut(&[u8]) -> R,
+) -> Result<Option<R>, StoreError> {
+    find(cache, root, key, read, |kind, length, page, read| {
+        value::with_outside(cache, Claimant::Reader, kind, length, page, read)
+    })
+}
+
+/// Returns whether `key` exists, without reading a long value.
+pub fn contains(cache: &Cache, root: Option<PagePtr>, key: &[u8]) -> Result<bool, StoreError> {
+    Ok(find(cache, root, key, |_| (), |_, _, _, _| Ok(()))?.is_some())
+}
+
+/// Calls `read` with a value in its leaf, or `outside` with the reference to any other.
+fn find<R, F: FnMut(&[u8]) -> R>(
+    cache: &Cache,
+    root: Option<PagePtr>,
+    key: &[u8],
+    mut read: F,
+    outside: impl FnOnce(ValueKind, usize, PagePtr, F) -> Result<R, StoreError>,
 ) -> Result<Option<R>, StoreError> {
     let Some(mut pointer) = root else { return Ok(None) };
     let mut reading = cache.read()?;
@@ -64,7 +82,7 @@ pub fn get<R>(
             Step::Absent => return Ok(None),
             Step::Outside(kind, length, page) => {
                 drop(reading);
-                return value::with_outside(cache, Claimant::Reader, kind, length, page, read).map(Some);
+                return outside(kind, length, page, read).map(Some);
             }
         }
         depth += 1;
