@@ -427,6 +427,8 @@ fn the_operations_in_the_readme_work() {
 
     // Restore one entry from a backup.
     project.compose(&["run", "--rm", "-T", "backup", "backup", "/backups/today"]);
+    let change = project.command(&["run", "--rm", "-T", "backup", "config", "set", "unique", "mail"]).output();
+    bindery_tests::support::fails(&change.expect("compose runs"), "only reading and backups");
     let lost = format!("uid=during-3,{SUFFIX}");
     project.delete(1, &lost);
     let dumped = project.compose(&["run", "--rm", "-T", "backup", "dump", "--from", "/backups/today", "--base", &lost]);
