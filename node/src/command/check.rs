@@ -17,7 +17,7 @@ use crate::host::{lock, units};
 
 /// Check a stopped node's data: checksums, structure, free space and indexes
 ///
-/// Reads all data once and compares the indexes with the entries. Nothing is changed.
+/// Reads all data once and compares the indexes with the entries. No data is changed.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  bindery check --data /var/lib/bindery\n  \
     bindery check --data ./node1 --memory 1GiB -o json\n\n\

@@ -262,12 +262,18 @@ impl Chaos<'_> {
                 samples.push(Usage::of(self.cluster));
             }
             self.cluster.equal_dumps();
+            println!("mixed: equal replicas after {totals}");
         }
         let seconds = began.elapsed().as_secs();
         let outputs: Vec<String> = self.cluster.nodes.iter().map(Node::output).collect();
         let printed = outputs.iter().map(String::len).max().unwrap() as u64 / seconds;
+        let snapshots = outputs.concat().matches("snapshot received").count();
         let repairs = outputs.concat().matches("the directory has been fetched").count();
-        println!("mixed: {seconds} s, {} rounds, {repairs} repairs: {:?}\nmixed: {totals}", samples.len(), self.counts);
+        println!(
+            "mixed: {seconds} s, {} rounds, {repairs} repairs, {snapshots} snapshots: {:?}",
+            samples.len(),
+            self.counts
+        );
         let peak = self.cluster.nodes[0].resident_peak_bytes() >> 10;
         println!("mixed: node1 peaked at {peak} KiB; a node printed at most {printed} bytes a second");
         let growing = usage::growing(&samples);
