@@ -213,13 +213,17 @@ impl Flood {
         self.streak.store(0, Relaxed);
     }
 
-    /// Ends the turn of a failure after a rest. `blocked` says that its hash kept others waiting.
-    pub fn rest(&self, turn: Turn, attempt: &Attempt, took: Duration, blocked: bool) {
+    /// Ends the turn of a failure after a rest. If its hash kept others waiting, `blocked` is the
+    /// number of slots that it asked for, and otherwise 0. Each slot extends the longest rest.
+    pub fn rest(&self, turn: Turn, attempt: &Attempt, took: Duration, blocked: u32) {
         self.debt(attempt).add(SOURCE_CHARGE_MAX_MS, self.now_ms());
         let only_guesses = self.streak.fetch_add(1, Relaxed) >= STREAK_OF_GUESSES;
-        let rest = took * if blocked && only_guesses { REST_PER_BLOCKING_HASH } else { REST_PER_HASH };
+        let rest = match blocked > 0 && only_guesses {
+            true => (took * REST_PER_BLOCKING_HASH).min(REST_MAX * blocked),
+            false => (took * REST_PER_HASH).min(REST_MAX),
+        };
         tokio::spawn(async move {
-            tokio::time::sleep(rest.clamp(REST_MIN, REST_MAX)).await;
+            tokio::time::sleep(rest.max(REST_MIN)).await;
             drop(turn);
         });
     }
@@ -254,7 +258,7 @@ mod tests {
             assert!(failures <= 202 + 40 * 60);
             let attempt = attempt(failures, failures);
             match flood.suspects(&attempt) {
-                true => flood.rest(flood.turn(&attempt).await.unwrap(), &attempt, Duration::ZERO, false),
+                true => flood.rest(flood.turn(&attempt).await.unwrap(), &attempt, Duration::ZERO, 0),
                 false => flood.failed(&attempt, Duration::ZERO),
             }
         }

@@ -162,7 +162,8 @@ impl Passwords {
                 pool.flood.pass(turn);
             } else {
                 let is_needed = pool.needed.lock().is_some_and(|at| at.elapsed() < NEEDED_FOR);
-                pool.flood.rest(turn, &attempt, began.elapsed(), is_needed && slots >= pool.slots_max);
+                let blocked = if is_needed && slots >= pool.slots_max { slots } else { 0 };
+                pool.flood.rest(turn, &attempt, began.elapsed(), blocked);
             }
             is_right
         };
