@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output, Stdio};
 
 use bindery_proto::admin::{LoadBegin, LoadEnd, LoadRequest, admin_client::AdminClient, load_reply, load_request};
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX};
 
 use crate::support::*;
 
@@ -75,6 +75,7 @@ fn u29_a_file_gives_the_same_dump_however_it_was_saved_or_an_error_with_its_caus
     let cut = |bytes: Vec<u8>| bytes[..bytes.len() - 5].to_vec();
     for (saved, place, cause) in [
         (SAMPLE.chars().filter_map(|own| u8::try_from(own).ok()).collect(), ":9:", "iconv"),
+        (with("\n", "  \n"), ":5:", "objectClass ends with a space"),
         (with("\n  line", "\n\tline"), ":8:", "begins with a tab"),
         (searched("4 Size limit exceeded").into_bytes(), ":20:", "Size limit exceeded"),
         (cut(utf16(SAMPLE, u16::to_le_bytes)), ": line 14:", "cut off"),
@@ -107,6 +108,10 @@ async fn u29_file_urls_are_read_for_bootstrap_files_and_by_the_client_but_not_fo
     use load_request::Message::{Begin, Data, End};
     let messages = [Begin(LoadBegin::default()), Data(entry("c").into()), End(LoadEnd {})];
     let requests = futures_util::stream::iter(messages.map(|message| LoadRequest { message: Some(message) }));
+    let mut requests = tonic::Request::new(requests);
+    for (key, value) in [("bindery-user-bin", ADMIN_DN), ("bindery-password-bin", ADMIN_PASSWORD)] {
+        requests.metadata_mut().insert_bin(key, tonic::metadata::MetadataValue::from_bytes(value.as_bytes()));
+    }
     let channel = tonic::transport::Endpoint::new(format!("http://{}", node.grpc)).unwrap().connect().await.unwrap();
     let mut replies = AdminClient::new(channel).load(requests).await.unwrap().into_inner();
     let mut problems = String::new();

@@ -138,10 +138,16 @@ fn put_uncontested(input: &mut Replay, block: &mut Block<'_>) -> Result<(), Mirr
         }
         let view = block.target.view()?;
         let wanted = Wanted::new(&view, &add)?;
-        if let Some(id) = wanted.occupant
-            && wanted.equals(&stored::load_whole(view.store(), id)?.entry, view.schema())
-        {
-            return Ok(false);
+        if let Some(id) = wanted.occupant {
+            let old = stored::load_whole(view.store(), id)?;
+            // Replacing an entry keeps the spelling of its name.
+            if let Some(new_rdn) = wanted.other_spelling(&old) {
+                let request = ModifyDn { dn: add.dn.clone(), new_rdn, delete_old_rdn: false, new_superior: None };
+                let renamed = block.target.write(Operation::ModifyDn(request))?;
+                renamed.map_err(|Refusal { error, .. }| MirrorError::Refused { dn: add.dn.clone(), error })?;
+            } else if wanted.equals(&old.entry, view.schema()) {
+                return Ok(false);
+            }
         }
         if !wanted.rivals(&view)?.is_empty() {
             missing_parent = wanted.occupant.is_none().then(|| key.to_vec());

@@ -11,7 +11,6 @@ use crate::error::{OpError, OpErrorKind};
 use crate::search::walk::Walk;
 use crate::state::view::ReadView;
 use crate::tree::name::Name;
-use crate::tree::tables::ROOT_ID;
 use crate::tree::{dit, stored};
 use crate::whole::bulk::{Ordinals, Problem, SortSpace};
 use crate::whole::incoming::Placed;
@@ -152,8 +151,7 @@ impl Mirror {
                 continue;
             };
             self.staying.insert(id);
-            if old.parent != ROOT_ID && old.rdn != new_entry::stored_rdn(view.settings(), &wanted.name) {
-                self.renames.push(key, &id.to_be_bytes())?;
+            if wanted.other_spelling(&old).is_some() {
                 let from = dit::dn_text(view.store(), id)?.unwrap_or_default();
                 self.count(Difference::Rename { from: &from, to: dn }, target);
             } else if wanted.equals(&old.entry, view.schema()) {

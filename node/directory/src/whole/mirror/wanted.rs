@@ -9,7 +9,8 @@ use crate::error::DirectoryError;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
-use crate::tree::stored;
+use crate::tree::stored::{self, Loaded};
+use crate::tree::tables::ROOT_ID;
 use bindery_model::dn::NormDn;
 use bindery_model::entry::Entry;
 use bindery_model::schema::{AttrId, Schema};
@@ -49,6 +50,11 @@ impl Wanted {
         let (mut new, mut old) = (self.entry.attributes.iter(), stored.attributes.iter());
         new.all(|new| stored.get(&new.description).is_some_and(|old| same(&new.values, &old.values)))
             && old.all(|old| self.entry.get(&old.description).is_some() || survives(old.description.id))
+    }
+
+    /// Returns this entry's RDN if `old` spells it differently. A suffix cannot be renamed.
+    pub(super) fn other_spelling(&self, old: &Loaded) -> Option<String> {
+        self.name.dn.rdn().map(ToString::to_string).filter(|rdn| old.parent != ROOT_ID && *rdn != old.rdn)
     }
 
     /// Returns the other entries that hold one of this entry's unique values, with the attribute.
