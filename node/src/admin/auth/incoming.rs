@@ -30,6 +30,10 @@ const ACCEPT_QUEUE_LEN: usize = 16;
 /// The maximum number of unauthenticated connections. They may come from an administrator with a
 /// password or from anyone else, and each can have megabytes in flight before the node can tell.
 const UNAUTHENTICATED_MAX: usize = 32;
+/// The kernel drops a connection that delivers nothing for this long, a little longer than a ping
+/// may take. After a failed ping, HTTP/2 closes only once it has written a last frame, which a full
+/// send buffer prevents.
+const UNDELIVERED_TIMEOUT_MS: u32 = 30_000;
 
 /// The remote end of a connection.
 #[derive(Clone, Default)]
@@ -111,6 +115,7 @@ pub fn incoming(
 async fn accept(stream: TcpStream, network: NodeNetwork, lobby: &Arc<Lobby>) -> io::Result<Accepted> {
     // Otherwise every small write waits for a delayed ACK.
     stream.set_nodelay(true)?;
+    rustix::net::sockopt::set_tcp_user_timeout(&stream, UNDELIVERED_TIMEOUT_MS)?;
     let mut caller = Caller { address: stream.peer_addr().ok(), ..Caller::default() };
     let transport = match &network.protection {
         Protection::Tls(tls) => Transport::Tls(Box::new(tls.accept(stream).await?)),
