@@ -9,6 +9,7 @@ use bindery_proto::admin::admin_client::AdminClient;
 use clap::Args;
 use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
+use tokio_rustls::rustls;
 use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
@@ -476,7 +477,16 @@ fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     while let Some(source) = innermost.source() {
         innermost = source;
     }
-    match innermost.downcast_ref::<std::io::Error>().map(std::io::Error::kind) {
+    let io = innermost.downcast_ref::<std::io::Error>();
+    let port = "check that this is the gRPC port (grpc.listen), not the LDAP or HTTP port";
+    match io.and_then(std::io::Error::get_ref).and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        Some(rustls::Error::InvalidMessage(_)) => return format!("this port does not use TLS; {port}, or omit --ca"),
+        Some(rustls::Error::InvalidCertificate(_)) => {
+            return format!("{innermost}; {port}, and that --ca is the cluster's ca.crt");
+        }
+        _ => {}
+    }
+    match io.map(std::io::Error::kind) {
         Some(std::io::ErrorKind::NotFound) => "no such socket".to_owned(),
         Some(std::io::ErrorKind::ConnectionRefused) => "connection refused".to_owned(),
         Some(std::io::ErrorKind::PermissionDenied) => {

@@ -6,7 +6,7 @@ use std::path::Path;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::error::CtlError;
-use crate::text_file;
+use crate::{output, text_file};
 
 /// Longer than any real password.
 const MAX_BYTES: u64 = 4096;
@@ -47,6 +47,12 @@ fn read_bounded(input: impl Read, what: &str) -> Result<Vec<u8>, CtlError> {
     let password = decode(&content);
     if password.is_empty() {
         return Err(CtlError::Local(format!("{what}: the password is empty")));
+    }
+    // On Windows, `echo secret > file` writes the space too. But a space may be intended.
+    if password.trim_ascii() != password {
+        output::note(&format!("warning: {what}: the space at the start or end is part of the password"));
+    } else if password.contains(&b'\n') {
+        output::note(&format!("warning: {what}: all lines together are the password"));
     }
     Ok(password)
 }

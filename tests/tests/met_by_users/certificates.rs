@@ -79,6 +79,8 @@ fn u26_certificates_and_keys_work_however_they_are_saved_or_the_cause_is_named()
         succeeds(&status(node, ca, &cert, &key), "is the leader");
     }
 
+    let wrong_port = ["status", "--endpoint", &node.ldap.to_string(), "--ca", &file(node, "my.ca", &ca)];
+    fails(&bindery(&wrong_port).output().unwrap(), "this port does not use TLS");
     let pkcs12 = openssl(node, "pkcs12 -export -in tls.crt -inkey tls.key -passout pass:x");
     // OpenSSL 3.2 no longer creates version 1, so change the version field.
     let mut version_1 = openssl(node, "x509 -in tls.crt -outform DER");

@@ -125,6 +125,7 @@ fn u28_configuration_settings_and_passwords_work_however_they_are_saved() {
             .unwrap()
     };
     saved_again("secret\n").iter().for_each(|content| succeeds(&login(content), "is the leader"));
+    fails(&login(b"secret \r\n"), "pw: the space at the start or end is part of the password");
     fails(&login(br"{\rtf1 secret}"), "pw: the file is rich text");
 }
 

@@ -86,7 +86,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
-    ("node/ctl", &["error index_lines resolve", "text_file", "config_lines output password tls", "connect", "cmd"]),
+    ("node/ctl", &["error index_lines resolve", "output text_file", "config_lines password tls", "connect", "cmd"]),
     (
         "raft",
         &[
