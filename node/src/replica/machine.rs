@@ -245,7 +245,8 @@ impl Machine for DirectoryMachine {
             Ok(durable) => *known = durable.map(applied_to_raft).unwrap_or_default(),
             Err(error) => tracing::warn!(%error, "the older checkpoint cannot be read; the log is kept"),
         }
-        known.clone()
+        // A fetched copy may be ahead of Raft, which must not purge what it has not yet applied.
+        std::cmp::min_by_key(known.clone(), self.applied(), |state| state.position.map(|position| position.index))
     }
 
     fn checkpoint(&self) -> Result<(), MachineError> {
