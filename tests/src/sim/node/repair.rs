@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bindery_directory::{Directory, DirectoryError};
 use bindery_raft::{Machine, MachineError, Peer};
+use bindery_store::FileSystem;
 
 use super::machine::{DirectoryMachine, Fetch};
 use super::{STORE_FOLDER, SimNode, open_directory};
@@ -55,9 +56,12 @@ fn copy_into(node: &Arc<SimNode>, directory: &Directory) -> Result<(), AnyError>
 pub fn open(node: &Arc<SimNode>, disk: &FaultyFiles) -> Result<(Directory, DirectoryMachine), AnyError> {
     match try_open(node, disk) {
         Err(error) if error.is_damage() => {
-            let fetched = open_directory(disk, "/fetched")?;
+            // The product empties its work folder at each start.
+            let work = format!("/fetched-{}", node.boots.load(Ordering::Relaxed));
+            let fetched = open_directory(disk, &work)?;
             copy_into(node, &fetched)?;
             fetched.replace_store_in(Path::new(STORE_FOLDER))?;
+            disk.sync_dir(Path::new(&work))?;
             Ok(try_open(node, disk)?)
         }
         opened => Ok(opened?),
