@@ -20,7 +20,11 @@ pub const SHORT_LOG: &str = "[raft]\nretain_log = \"1MiB\"\ncheckpoint_s = 1\n";
 
 /// Returns whether to skip a test that mostly waits for a long timeout, or needs many sockets.
 pub fn is_small_run() -> bool {
-    scaled(0, 1) == 0
+    let is_small = scaled(0, 1) == 0;
+    if is_small {
+        println!("this test needs BINDERY_TESTS=full");
+    }
+    is_small
 }
 
 /// Adds `kib` KiB to the log.
@@ -55,10 +59,12 @@ fn a_slow_follower_gets_a_snapshot_instead_of_pinning_the_log() {
     // This is fast enough for pings, so the connection never fails by itself.
     proxy.throttle(Some(700 << 10));
     eventually(leader, |leader| {
-        (0..4).for_each(|_| write_kib(leader, 400));
-        index(leader, "purged") > index(slow, "applied") && slow.output().contains("receiving a snapshot")
+        // One writer would not outpace the follower on a busy machine.
+        std::thread::scope(|scope| (0..8).for_each(|_| drop(scope.spawn(|| write_kib(leader, 400)))));
+        cluster.output().contains(&format!("{} is too far behind", slow.name))
     });
-    has(&cluster.output(), "too far behind");
+    eventually(slow, |slow| slow.output().contains("receiving a snapshot"));
+    assert!(index(leader, "purged") > 0);
     proxy.throttle(None);
     cluster.equal_dumps();
 }
