@@ -67,7 +67,7 @@ impl AttributeDescription {
     }
 }
 
-/// Returns whether `present` has all options of `wanted`. The range `lang-en-` stands for `lang-en`
+/// Returns whether `present` has all options of `wanted`. The range `lang-en-` covers `lang-en`
 /// and its subtags (RFC 3866 3).
 pub fn covers_options<'o>(wanted: &[String], present: impl Iterator<Item = &'o str> + Clone) -> bool {
     wanted.iter().all(|wanted| present.clone().any(|option| covers_option(wanted, option)))

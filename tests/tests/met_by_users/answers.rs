@@ -140,6 +140,8 @@ fn u139_referrals_need_a_login() {
     let cluster = loaded(single(), &(people(1) + REFERRAL));
     assert_eq!(referrals(Client::connect(cluster.nodes[0].ldap).unwrap()), 0);
     assert_eq!(referrals(login(&cluster.nodes[0], "u0")), 7);
+    cluster.nodes[0].admin_ok(&["access", "preset", "anonymous-posix"]);
+    assert_eq!(referrals(Client::connect(cluster.nodes[0].ldap).unwrap()), 0);
 }
 
 #[test]
@@ -150,6 +152,8 @@ fn u46_rules_hide_referrals() {
         set_rules(node, &format!("access to dn.base={AWAY} {hidden} by * none\naccess to * by users read"));
         assert_eq!(referrals(login(node, "u0")), 0, "{hidden}");
     }
+    set_rules(node, "access to * by users search");
+    assert_eq!(referrals(login(node, "u0")), 6);
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub(crate) fn check_values(
     Ok(())
 }
 
-/// Refuses an alias as the parent of an entry (RFC 4512 2.6). Most directories have no aliases, and
+/// Refuses an alias as the parent of an entry (RFC 4512 2.6). Most directories have none, and
 /// then `parent` is not called.
 pub(crate) fn check_parent(
     view: &ReadView,

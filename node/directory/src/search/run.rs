@@ -318,7 +318,7 @@ impl Run<'_> {
         if let Some(referrals) = self.referrals
             && let Some(uris) = self.view.referral_uris(id, entry, referrals)
         {
-            if rights.entry.has(Rights::READ) && referral::is_visible(referrals, &rights) {
+            if rights.entry.has(Rights::READ) && referral::may_use(referrals, &rights, Rights::READ) {
                 parent.write_dn(entry.rdn(), &mut self.buffers.dn)?;
                 let uris = referral::for_search(&uris, &self.buffers.dn, self.request.scope);
                 if sink(SearchItem::Reference { id, dn: &self.buffers.dn, uris: &uris }) == Flow::Pause {

@@ -1,4 +1,4 @@
-//! Gives each DN and object class one spelling in answers, because clients compare them as strings.
+//! Gives each DN and object class one spelling in answers, since clients compare them as strings.
 //!
 //! Entries keep the spelling in which they were loaded. Changing it on the way out also covers
 //! existing data, and leaves dumps equal to their input. Nearly all values are only scanned.

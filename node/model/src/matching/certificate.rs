@@ -54,7 +54,7 @@ impl CertificateId {
 
 impl Syntax {
     /// Checks the encoding of an X.509 value, and accepts the values of other syntaxes.
-    /// [`Syntax::validate`] leaves this out, because it also judges values that are already stored.
+    /// [`Syntax::validate`] leaves this out, because it also judges stored values.
     pub fn validate_x509(self, value: &[u8]) -> Result<(), InvalidValue> {
         let is_valid = match self {
             Syntax::Certificate => certificate(value).is_some(),

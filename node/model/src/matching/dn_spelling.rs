@@ -14,7 +14,7 @@ pub enum Escape {
 }
 
 impl Dn {
-    /// Spells `text` with primary names, without optional spaces, and with `escape`. Returns `None`
+    /// Spells `text` with primary names, no optional spaces and `escape`. Returns `None`
     /// if that changes nothing, or if `text` is not a DN.
     pub fn respelled(text: &[u8], escape: Escape, schema: &Schema) -> Option<String> {
         if is_plain(text, schema) {

@@ -54,7 +54,8 @@ impl ReadView {
         let uris = self.with_entry(id, |entry| self.referral_uris(id, &entry, referrals))?.flatten();
         let Some(uris) = uris else { return Ok(None) };
         let rights = asker.on_id(id)?;
-        if !is_visible(referrals, &rights) {
+        // slapd ignores the rights on `ref` here, so `by * search` must be enough.
+        if !may_use(referrals, &rights, Rights::SEARCH.with(Rights::READ)) {
             return Ok(None);
         }
         let dn = self.dn_of(id)?.unwrap_or_default();
@@ -66,9 +67,9 @@ impl ReadView {
     }
 }
 
-/// Returns whether a client with these rights may learn where a referral object leads.
-pub(crate) fn is_visible(referrals: &Special, rights: &Table) -> bool {
-    rights.discloses_entry() && rights.variants(referrals.mark).all(|own| own.has(Rights::READ))
+/// Returns whether a client may know of a referral object, and has any of `wanted` on its URIs.
+pub(crate) fn may_use(referrals: &Special, rights: &Table, wanted: Rights) -> bool {
+    rights.discloses_entry() && rights.variants(referrals.mark).all(|own| own.has_any(wanted))
 }
 
 /// Returns the continuation URIs for a search that has reached the referral object `dn`.
