@@ -10,6 +10,7 @@ pub enum Escape {
     #[default]
     Character,
     /// `cn=Smith\2C John`, with the parts of each RDN sorted by type. This is slapd's spelling.
+    /// Like slapadd, it keeps a space after the commas of an otherwise plain DN.
     Hex,
 }
 
@@ -17,7 +18,7 @@ impl Dn {
     /// Spells `text` with primary names, no optional spaces and `escape`. Returns `None`
     /// if that changes nothing, or if `text` is not a DN.
     pub fn respelled(text: &[u8], escape: Escape, schema: &Schema) -> Option<String> {
-        if is_plain(text, schema) {
+        if is_plain(text, escape, schema) {
             return None;
         }
         let mut dn = Dn::parse(text).ok()?.with_primary_names(schema);
@@ -81,9 +82,9 @@ static IS_SPECIAL: [bool; 256] = {
     table
 };
 
-/// Recognises the usual DN, which every spelling leaves as it is. Every DN in an answer passes
+/// Recognises the usual DN, which needs no other spelling. Every DN in an answer passes
 /// through here, so this makes one pass and does not allocate.
-fn is_plain(mut text: &[u8], schema: &Schema) -> bool {
+fn is_plain(mut text: &[u8], escape: Escape, schema: &Schema) -> bool {
     loop {
         text = match text {
             [b'd', b'c', b'=', rest @ ..]
@@ -102,8 +103,31 @@ fn is_plain(mut text: &[u8], schema: &Schema) -> bool {
         let end = text.iter().position(|byte| IS_SPECIAL[usize::from(*byte)]).unwrap_or(text.len());
         text = match text.split_at(end) {
             ([b' ' | b'#', ..] | [.., b' '], _) => return false,
+            (_, [b',', b' ', rest @ ..]) if escape == Escape::Hex => rest,
             (_, [b',', rest @ ..]) => rest,
             (_, rest) => return rest.is_empty(),
         };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn respelling_changes_only_unusual_dns() {
+        let schema = Schema::shipped();
+        for (text, character, hex) in [
+            ("cn=Ada L,o=x", None, None),
+            ("no DN", None, None),
+            ("cn=a, o=x", Some("cn=a,o=x"), None),
+            ("commonName=a ;O=x", Some("cn=a,o=x"), Some("cn=a,o=x")),
+            ("cn=a=b", None, Some(r"cn=a\3Db")),
+            (r"cn=\23a\ ", Some(r"cn=\#a\ "), Some(r"cn=\23a\20")),
+            ("sn=b+cn=a", None, Some("cn=a+sn=b")),
+        ] {
+            assert_eq!(Dn::respelled(text.as_bytes(), Escape::Character, &schema).as_deref(), character, "{text}");
+            assert_eq!(Dn::respelled(text.as_bytes(), Escape::Hex, &schema).as_deref(), hex, "{text}");
+        }
     }
 }
