@@ -109,6 +109,9 @@ def main() -> int:
     # The sync tests expect to read back the password that they add. Bindery keeps only hashes.
     patch("t_ldap_syncrepl.py", "userPassword: %(rootpw)s", f"userPassword: {HASH}")
     patch("t_ldap_syncrepl.py", "[b'password']", f"[b'{HASH}']")
+    # This test ignores the answer to Cancel, and would wait forever after a refusal.
+    cancel = "SimpleLDAPObject.cancel(self, self.search_id)"
+    patch("t_ldap_syncrepl.py", cancel, f"self.result({cancel})")
     result = unittest.TestResult()
     # Some tests assume that port 42 is closed. Give them a port that is ours and never listens.
     with socket.socket() as closed:
