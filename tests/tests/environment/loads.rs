@@ -8,7 +8,7 @@ use bindery_tests::process::{ClusterOptions, ProcessCluster, binary};
 
 use crate::support::*;
 
-/// A preloaded library in which syncing the store of a bulk load never returns.
+/// A preloaded library in which syncing the store of a bulk load hangs while `hung.c` exists.
 const HUNG_DISK: &str = r#"
 #include <stdio.h>
 #include <string.h>
@@ -17,7 +17,8 @@ const HUNG_DISK: &str = r#"
 int fsync(int file) {
     char link[64], path[4096] = {0};
     sprintf(link, "/proc/self/fd/%d", file);
-    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "store.loading")) for (;;) pause();
+    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "store.loading"))
+        while (access("hung.c", F_OK) == 0) usleep(10000);
     return syscall(SYS_fsync, file);
 }
 int fdatasync(int file) { return fsync(file); }
@@ -43,6 +44,8 @@ fn a_bulk_load_on_two_nodes_gives_up_on_a_hung_disk() {
     let mut load = Command::new("timeout");
     load.arg("150").arg(binary()).args(["load", &file(node, "input.ldif", people(10)), "--data"]).arg(node.data());
     fails(&load.output().unwrap(), "node2: it did not finish in time");
+    // Two nodes need both disks to write. Once the disk is back, the load must not be in the way.
+    std::fs::remove_file(cluster.nodes[1].directory.join("hung.c")).unwrap();
     Client::admin(node.ldap).unwrap().add_suffix().unwrap().ok();
 }
 
