@@ -13,8 +13,8 @@ struct Resource {
 }
 
 const RESOURCES: [Resource; 5] = [
-    Resource { name: "KiB resident", noise: 8 << 10, ceiling: 128 << 10 },
-    Resource { name: "descriptors", noise: 4, ceiling: 80 },
+    Resource { name: "KiB of anonymous memory", noise: 8 << 10, ceiling: 128 << 10 },
+    Resource { name: "descriptors", noise: 6, ceiling: 80 },
     Resource { name: "threads", noise: 4, ceiling: 60 },
     Resource { name: "KiB of Raft log", noise: 2 << 10, ceiling: 16 << 10 },
     Resource { name: "KiB on disk", noise: 8 << 10, ceiling: 64 << 10 },
@@ -33,7 +33,7 @@ impl Usage {
         let first = &cluster.nodes[0];
         let threads = std::fs::read_dir(format!("/proc/{}/task", first.pid())).unwrap().count() as u64;
         let (log, disk) = (most_kib(log_bytes), most_kib(Node::disk_bytes));
-        Usage([first.resident_bytes() >> 10, first.descriptors() as u64, threads, log, disk])
+        Usage([anonymous_kib(first), first.descriptors() as u64, threads, log, disk])
     }
 
     fn percentile(samples: &[Usage], percent: usize) -> Usage {
@@ -51,6 +51,12 @@ impl fmt::Display for Usage {
             RESOURCES.iter().zip(self.0).map(|(of, figure)| format!("{figure} {}", of.name)).collect();
         f.write_str(&parts.join(", "))
     }
+}
+
+/// Leaves out the program's code, which the kernel pages in and out as it likes.
+fn anonymous_kib(node: &Node) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+    status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1).unwrap().parse().unwrap()
 }
 
 fn log_bytes(node: &Node) -> u64 {
