@@ -1,5 +1,7 @@
 # Sourced by the checks that log in through PAM. They change passwords and lock accounts, so each
 # round resets the entries.
+# Under the policy, people would have to change a password that is loaded in clear text.
+succeeds bindery config unset password.policy
 ssh-keygen -q -t ed25519 -N '' -f "$DIR/key"
 sed -e "s|@KEY@|$(cat "$DIR/key.pub")|; s|@NOW@|$(date -u +%Y%m%d%H%M%SZ)|" \
     -e "s|@SOON@|$(date -u -d '-87 days' +%Y%m%d%H%M%SZ)|" "$COMMON/linux.ldif" | succeeds bindery load --existing replace -

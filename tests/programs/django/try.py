@@ -52,13 +52,13 @@ kinds = {
     "groupOfUniqueNames": (GroupOfUniqueNamesType(), "unique", ["unique"]),
     "posixGroup": (PosixGroupType(), "unix", ["unix"]),
     "groupOfNames in groups": (NestedGroupOfNamesType(), "all", ["all", "staff"]),
-    "member of any class": (MemberDNGroupType("member"), "staff", ["staff"]),
+    "member of any class": (MemberDNGroupType("member"), "staff", ["staff", "urls"]),
 }
 for what, (kind, group, names) in kinds.items():
     dn = f"cn={group},{groups}"
     cls = what.split()[0] if what.startswith(("group", "posix")) else "*"
     user = login("ada", "adapw", GROUP_TYPE=kind, GROUP_SEARCH=LDAPSearch(groups, ldap.SCOPE_SUBTREE, f"(objectClass={cls})"),
-                 REQUIRE_GROUP=dn, USER_FLAGS_BY_GROUP={"is_staff": dn, "is_superuser": "cn=urls," + groups})
+                 REQUIRE_GROUP=dn, USER_FLAGS_BY_GROUP={"is_staff": dn, "is_superuser": "cn=nobody," + groups})
     expect(what + ": login, attributes, flags", ("Ada", "ada@example.com", True, False),
            user and (user.first_name, user.email, user.is_staff, user.is_superuser))
     expect(what + ": names", names, user and sorted(g.name for g in user.groups.all()))
