@@ -164,12 +164,12 @@ async fn close_directory(args: &ImportArgs, plan: &Plan) -> Result<(), CtlError>
                        changed\nto replace them, add --force; to merge them by hand, leave out --apply";
             return Err(CtlError::Refused(why.to_owned()));
         }
-        eprintln!("warning: the import deletes these rules:\n{}", config.access_rules.join("\n"));
+        output::note(&format!("warning: the import deletes these rules:\n{}", config.access_rules.join("\n")));
     }
     for other in
         config.suffixes.iter().filter(|own| !plan.suffixes.iter().any(|suffix| suffix.eq_ignore_ascii_case(own)))
     {
-        eprintln!("warning: slapd's access rules will also decide who may see {other}");
+        output::note(&format!("warning: slapd's access rules will also decide who may see {other}"));
     }
     let close = Change::Set(Value { name: ACCESS_RULES.to_owned(), value: rules::CLOSED.to_owned() });
     settings::change(&mut connection, vec![close], false).await?;
