@@ -33,12 +33,12 @@ impl Mirror {
     /// # Errors
     /// Fails on an I/O error, if a change is refused, or if `target` fails. Earlier changes stay.
     pub fn converge(self, block_bytes: usize, target: &dyn Target) -> Result<(), MirrorError> {
-        let Mirror { space, mut input, mut tops, covered, staying, renames, tally } = self;
+        let Mirror { space, mut input, mut tops, mut covered, staying, renames, tally } = self;
         if tally.deleted > 0 {
             delete(&mut tops, &space, |id| covered.contains(id) && !staying.contains(id), tally.renamed > 0, target)?;
         }
         if tally.renamed > 0 {
-            rename(&mut input, renames.finish()?, target)?;
+            rename(&mut input, renames.finish()?, &mut covered, target)?;
             let mut named = Ordinals::default();
             input.retain(|_, item| {
                 if let Some(id) = find_dn(&target.view()?, &item.add.dn)? {
@@ -91,7 +91,12 @@ fn delete(
 }
 
 /// Renames entries in the order of their new names, and adds the new parents that they need.
-fn rename(input: &mut Replay, mut renames: Sorted, target: &dyn Target) -> Result<(), MirrorError> {
+fn rename(
+    input: &mut Replay,
+    mut renames: Sorted,
+    covered: &mut Ordinals,
+    target: &dyn Target,
+) -> Result<(), MirrorError> {
     let mut has_next = renames.advance()?;
     let mut ancestors: Vec<(Vec<u8>, Add)> = Vec::new();
     input.retain(|key, Item { add, .. }| {
@@ -101,8 +106,13 @@ fn rename(input: &mut Replay, mut renames: Sorted, target: &dyn Target) -> Resul
             has_next = renames.advance()?;
             for (_, parent) in ancestors.drain(..) {
                 if find_dn(&target.view()?, &parent.dn)?.is_none() {
+                    let dn = parent.dn.clone();
                     let block = AddBlock { entries: vec![parent], mode: ExistingMode::Skip as i32 };
                     attempt(Operation::AddBlock(block), target)?;
+                    // A later rename can carry it off to a place where it must be deleted.
+                    if let Some(id) = find_dn(&target.view()?, &dn)? {
+                        covered.insert(id);
+                    }
                 }
             }
             let view = target.view()?;
