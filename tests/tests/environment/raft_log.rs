@@ -85,21 +85,28 @@ async fn the_257th_member_is_refused() {
         replica: true,
     };
     let members: Vec<Member> = sockets.iter().enumerate().map(member).collect();
-    let peers: Vec<String> = members.iter().map(|member| format!("\"{}={}\", ", member.name, member.address)).collect();
-    edit_config(&cluster.nodes[0], |text| text.replace("peers = [", &format!("peers = [{}", peers.concat())));
+    let config = fs::read_to_string(cluster.nodes[0].directory.join("bindery.toml")).unwrap();
     let restart = |cluster: &mut ProcessCluster| {
         cluster.nodes[0].kill();
         cluster.nodes[0].start();
         cluster.wait_ready(START_TIMEOUT);
         write_kib(&cluster.nodes[0], 1);
     };
-    restart(&mut cluster);
-    let mut client = MeetingClient::new(TcpNetwork.connect_for_bulk(&cluster.nodes[0].grpc.to_string()).unwrap());
-    for (count, member) in (2..).zip(members) {
-        match client.join(JoinRequest { member: Some(member) }).await.unwrap().into_inner().result {
-            Some(Joined::Admitted(_)) if count <= 256 => {}
-            Some(Joined::Refused(why)) if count == 257 => has(&why, "at most 256 members"),
-            other => panic!("member {count}: {other:?}"),
+    let mut count = 1;
+    // A configuration lists at most 64 nodes.
+    for batch in members.chunks(63) {
+        let peers: Vec<String> =
+            batch.iter().map(|member| format!("\"{}={}\", ", member.name, member.address)).collect();
+        file(&cluster.nodes[0], "bindery.toml", config.replace("peers = [", &format!("peers = [{}", peers.concat())));
+        restart(&mut cluster);
+        let mut client = MeetingClient::new(TcpNetwork.connect_for_bulk(&cluster.nodes[0].grpc.to_string()).unwrap());
+        for member in batch {
+            count += 1;
+            match client.join(JoinRequest { member: Some(member.clone()) }).await.unwrap().into_inner().result {
+                Some(Joined::Admitted(_)) if count <= 256 => {}
+                Some(Joined::Refused(why)) if count == 257 => has(&why, "at most 256 members"),
+                other => panic!("member {count}: {other:?}"),
+            }
         }
     }
     restart(&mut cluster);
