@@ -15,6 +15,8 @@ use crate::faulty_file::Rng;
 
 /// The retransmission timeout (RFC 6298). Linux uses a minimum of 200 ms.
 const RETRANSMIT_US: u64 = 200_000;
+/// What a response counts for on a throttled link.
+const USUAL_RESPONSE_BYTES: u64 = 100;
 
 /// The indexes of the two ends of a connection.
 const DIALLER: usize = 0;
@@ -282,7 +284,9 @@ impl State {
         if let Piece::Bytes(bytes) = &piece
             && self.now_us < link.throttled_until_us
         {
-            let sent_us = link.busy_until_us.max(self.now_us) + bytes.len() as u64 * link.byte_us;
+            // Responses carry the real date, so their sizes differ between runs of one seed.
+            let size = if end == LISTENER { bytes.len() as u64 } else { USUAL_RESPONSE_BYTES };
+            let sent_us = link.busy_until_us.max(self.now_us) + size * link.byte_us;
             link.busy_until_us = sent_us.min(link.throttled_until_us);
             takes_us += link.busy_until_us - self.now_us;
         }

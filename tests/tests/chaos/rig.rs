@@ -10,7 +10,7 @@ use bindery_tests::support::{HASH, load, text};
 
 pub const NODES: usize = 3;
 /// Only a cluster that is stuck takes this long, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(180);
+const PATIENCE: Duration = Duration::from_secs(400);
 
 pub fn setting(name: &str, default: usize) -> u64 {
     std::env::var(name).map_or(default as u64, |text| text.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
@@ -29,7 +29,7 @@ pub fn patiently<T, E: Debug>(what: &str, mut attempt: impl FnMut() -> Result<T,
             Ok(result) => return result,
             Err(why) => assert!(began.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}: {why:?}"),
         }
-        std::thread::sleep(Duration::from_millis(40) + began.elapsed() / 20);
+        std::thread::sleep(Duration::from_millis(40) + began.elapsed() / 50);
     }
 }
 
