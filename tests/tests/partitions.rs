@@ -55,8 +55,9 @@ fn c2_one_name_on_both_sides_of_a_partition() {
         let dn = format!("uid=both,{SUFFIX}");
         let (alone, other) = (cluster.nodes[leader].ldap, cluster.nodes[(leader + 1) % 3].ldap);
         let minority = std::thread::spawn(move || Client::admin(alone)?.add_person(SUFFIX, "both"));
-        // The majority elects a leader in about a second, and writes wait for it. A write that went to
-        // the old leader may have an unknown outcome, so a retry may find that the entry exists.
+        // The majority elects a leader in about a second, and writes wait for it. A write that
+        // went to the old leader may have an unknown outcome, so a retry may find that the entry
+        // exists.
         let began = Instant::now();
         let mut client = Client::admin(other).expect("a ready node");
         while !matches!(client.add_person(SUFFIX, "both").expect("a connection").code, 0 | 68) {

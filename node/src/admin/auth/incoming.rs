@@ -31,8 +31,8 @@ const ACCEPT_QUEUE_LEN: usize = 16;
 /// password or from anyone else, and each can have megabytes in flight before the node can tell.
 const UNAUTHENTICATED_MAX: usize = 32;
 /// The kernel drops a connection that delivers nothing for this long, a little longer than a ping
-/// may take. After a failed ping, HTTP/2 closes only once it has written a last frame, which a full
-/// send buffer prevents.
+/// may take. After a failed ping, HTTP/2 closes only once it has written a last frame, which a
+/// full send buffer prevents.
 const UNDELIVERED_TIMEOUT_MS: u32 = 30_000;
 
 /// The remote end of a connection.
