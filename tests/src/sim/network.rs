@@ -254,6 +254,13 @@ impl Net {
     }
 }
 
+/// Recognises RST_STREAM frames with the code STREAM_CLOSED. h2 answers a late frame with one once
+/// it has forgotten that it reset the stream, after a second of real time. The peer gets the first
+/// reset anyway, and the extra packet would make the trace depend on the machine's speed.
+fn is_repeated_reset(bytes: &[u8]) -> bool {
+    bytes.chunks(13).all(|frame| matches!(frame, [0, 0, 4, 3, 0, _, _, _, _, 0, 0, 0, 5]))
+}
+
 fn refused() -> io::Error {
     io::ErrorKind::ConnectionRefused.into()
 }
@@ -413,7 +420,9 @@ impl AsyncWrite for Stream {
         let mut state = self.net.state.lock();
         match state.pipe(self.id, self.end) {
             Some(pipe) if pipe.ended != Some(true) => {
-                state.send(self.id, 1 - self.end, Piece::Bytes(bytes.to_vec()));
+                if !is_repeated_reset(bytes) {
+                    state.send(self.id, 1 - self.end, Piece::Bytes(bytes.to_vec()));
+                }
                 Poll::Ready(Ok(bytes.len()))
             }
             _ => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
