@@ -236,6 +236,17 @@ fn u48_access_rules_can_name_options() {
 }
 
 #[test]
+fn u48_a_rule_with_options_can_bar_a_password_from_logins() {
+    let cluster = loaded(single(), &(people(0) + &person_with("u0", "userPassword;x-old: retired")));
+    let node = &cluster.nodes[0];
+    Client::connect(node.ldap).unwrap().bind(&dn("u0"), "retired").unwrap().ok();
+    let rules = format!("access to attrs=userPassword;x-old by * none\n{HIDE_PASSWORDS}access to * by users read");
+    node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
+    Client::connect(node.ldap).unwrap().bind(&dn("u0"), "retired").unwrap().is(49);
+    Client::connect(node.ldap).unwrap().bind(&dn("u0"), "secret").unwrap().ok();
+}
+
+#[test]
 fn u48_language_ranges_and_dn_relations_select() {
     let cluster =
         loaded(single(), &(people(1) + &person_with("u1", &format!("cn;lang-de: eins\nmanager: {}", dn("u0")))));

@@ -136,12 +136,14 @@ impl ReadView {
             || self.config.settings.in_force().note_success_s.is_some();
         let (mut passwords, mut has_account) = (Vec::new(), remembers);
         if let Some(attribute) = self.config.schema.attribute_id(b"userPassword")
-            && self.asker(&Identity::Anonymous).on_id(id)?.rights(attribute).has(Rights::AUTH)
+            && let rights = self.asker(&Identity::Anonymous).on_id(id)?
+            && rights.rights(attribute).has(Rights::AUTH)
         {
             let telling = [b"pwdPolicySubentry", DISABLED.as_bytes()].map(|name| self.config.schema.attribute_id(name));
             let values = self.with_entry(id, |entry| {
                 has_account |= entry.operational_attributes().any(|own| telling.contains(&Some(own.id())));
-                entry.values_of(attribute).map(<[u8]>::to_vec).collect::<Vec<_>>()
+                let usable = entry.attribute(attribute).filter(|own| rights.on(&own.description()).has(Rights::AUTH));
+                usable.flat_map(|own| own.values()).map(<[u8]>::to_vec).collect::<Vec<_>>()
             });
             passwords = values?.unwrap_or_default();
         }
