@@ -1,6 +1,6 @@
 //! Compiles access rules against a schema, and computes tables of rights from them.
 
-use super::parse::ERRORS_MAX;
+use super::parse::{ERRORS_MAX, ParseError, parse, rule_lines};
 use super::rights::{Grant, Rights};
 use super::rule::{Clause, Pattern, Rule, Style, Target, Then, Who};
 use super::tagged::{Effect, Tagged};
@@ -499,6 +499,18 @@ impl AccessRules {
             |rule: &Rule| Some(format!("{:.200}: {}", rule.to_string(), made.add(rule, schema, false).err()?));
         let errors: Vec<String> = rules.iter().filter_map(error_of).take(ERRORS_MAX).collect();
         if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
+    }
+
+    /// Returns the errors of [`Self::check`] with their lines, if `text` parses and has any.
+    pub(crate) fn errors_by_line(text: &str, schema: &Schema) -> Option<String> {
+        let mut errors = Vec::new();
+        for (rule, line) in parse(text).ok()?.into_iter().zip(rule_lines(text)) {
+            if let Err(message) = AccessRules::check(&[rule], schema) {
+                errors.push(ParseError { line, message }.to_string());
+            }
+        }
+        errors.truncate(ERRORS_MAX);
+        if errors.is_empty() { None } else { Some(errors.join("\n")) }
     }
 
     fn add(&mut self, rule: &Rule, schema: &Schema, lenient: bool) -> Result<(), String> {

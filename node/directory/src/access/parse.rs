@@ -56,6 +56,11 @@ pub fn parse(text: &str) -> Result<Vec<Rule>, ParseError> {
     errors.into_iter().reduce(join).map_or(Ok(rules), Err)
 }
 
+/// Returns the line on which each rule of a valid text begins.
+pub(super) fn rule_lines(text: &str) -> Vec<usize> {
+    tokens(text).unwrap_or_default().iter().filter(|token| is_to(&token.text)).map(|token| token.line).collect()
+}
+
 struct Token {
     line: usize,
     text: String,

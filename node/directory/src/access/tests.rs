@@ -8,6 +8,15 @@ fn id(schema: &Schema, name: &str) -> AttrId {
 }
 
 #[test]
+fn an_unknown_attribute_is_reported_with_the_line_of_its_rule() {
+    let schema = Schema::shipped();
+    let text = "# to\naccess to attrs=cn\n by * read\n\naccess to attrs=colour\n by * read";
+    let errors = AccessRules::errors_by_line(text, &schema).unwrap();
+    assert!(errors.starts_with("access rules, line 5: access to attrs=colour "), "{errors}");
+    assert_eq!(AccessRules::errors_by_line("access to * by * read", &schema), None);
+}
+
+#[test]
 fn passwords_are_secret_under_any_name() {
     let schema = Schema::shipped();
     for description in ["userPassword", "USERPASSWORD;x-old", "2.5.4.35", "sambaNTPassword", "userPasword", ""] {

@@ -58,6 +58,12 @@ pub fn prepare_all(
             Operation::SetSetting(setting) => {
                 let known = KnownSetting::find(&setting.name)?;
                 if let Some(value) = &mut setting.value {
+                    // Apply runs `check` too, so its text must stay the same in all versions.
+                    if known.name == ACCESS_RULES
+                        && let Some(why) = access::AccessRules::errors_by_line(value, schema)
+                    {
+                        return Err(OpError::new(OpErrorKind::InvalidAttributeSyntax, why));
+                    }
                     *value = known.check(value, schema)?;
                     if known.name == "password.rehash"
                         && value != known.default
