@@ -79,7 +79,7 @@ pub struct ConnectArgs {
     /// Use TLS and trust the CA certificates in this file (the cluster's ca.crt)
     #[arg(long, global = true, help_heading = "Connection", value_name = "FILE", env = "BINDERY_CA")]
     pub ca: Option<PathBuf>,
-    /// Log in with this administrator or viewer certificate instead of --user
+    /// Log in with this administrator, reader or viewer certificate instead of --user
     #[arg(
         long,
         global = true,
