@@ -160,7 +160,7 @@ async fn run(args: &DemoArgs) -> Result<(), DemoError> {
         std::fs::write(&node.config_file, text).map_err(setup(&node.config_file))?;
     }
     let place = if home.temporary { "temporary, removed on exit" } else { "kept" };
-    say!("{} nodes, data in {} ({place})", nodes.len(), home.dir.display());
+    say!("{}, data in {} ({place})", output::counted(nodes.len() as u64, "node", "nodes"), home.dir.display());
     let mut children = Vec::with_capacity(nodes.len());
     for node in &nodes {
         children.push(process::spawn(node).map_err(DemoError::Setup)?);
