@@ -270,12 +270,11 @@ fn rfc3062_password_modify() {
     let wrong =
         modify(&mut user, PasswordModifyRequest { user: None, old_password: Some(b"no"), new_password: Some(b"new") });
     assert!(matches!(wrong.code, 49 | 53), "{wrong:?}");
-    // Modify cannot change the administrator's password (not an attribute) or a missing entry's.
-    for name in [ADMIN_DN, &missing] {
-        let expected = if name == ADMIN_DN { 53 } else { 32 };
-        client.modify(name, &[(Delete, "userPassword", &["x"])]).expect("a connection").is(expected);
-        client.modify(name, &[(Replace, "userPassword", &["x"])]).expect("a connection").is(expected);
-    }
+    // Modify cannot remove the administrator's password, or change that of a missing entry.
+    client.modify(ADMIN_DN, &[(Delete, "userPassword", &["x"])]).expect("a connection").is(16);
+    client.modify(ADMIN_DN, &[(Delete, "userPassword", &[])]).expect("a connection").is(53);
+    client.modify(&missing, &[(Delete, "userPassword", &["x"])]).expect("a connection").is(32);
+    client.modify(&missing, &[(Replace, "userPassword", &["x"])]).expect("a connection").is(32);
     // PHP sends an empty user name to mean the bound user.
     modify(
         &mut user,
