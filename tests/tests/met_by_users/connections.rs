@@ -91,3 +91,11 @@ fn u88_photos_of_15_mb_stay_within_the_memory_setting_on_three_nodes() {
         stays_within_memory(&cluster, "read");
     }
 }
+
+#[test]
+fn u33_a_modify_names_a_stray_space() {
+    let cluster = loaded(single(), &people(1));
+    let mut client = Client::admin(cluster.nodes[0].ldap).unwrap();
+    let refusal = client.modify(&dn("u0"), &[(Replace, "uidNumber", &["1000 "])]).unwrap().is(21);
+    has(&format!("{refusal:?}"), "ends with a space");
+}

@@ -157,7 +157,8 @@ fn u24_a_dump_begins_with_an_entry_as_slapadd_requires() {
 
 #[test]
 fn u27_a_tab_after_the_colon_is_not_part_of_the_value() {
-    let cluster = loaded(single(), &format!("{}\nl:\t north\nst:: CXRhYg==\n", TOP.trim_end()));
+    // The tab of `st` is part of its value, as in a dump of the first release.
+    let cluster = loaded(single(), &format!("{}\nl:\t north\nst: \ttab\n", TOP.trim_end()));
     has(&cluster.nodes[0].admin_ok(&["dump"]), "\nl: north\nst:: CXRhYg==\n");
 }
 

@@ -13,6 +13,7 @@ use bindery_model::dn::NormDn;
 use bindery_model::entry::AttributeDescription;
 
 /// Refuses to store values under an unknown option (RFC 4512 2.5), and malformed certificates.
+/// Names a stray space, which apply would report only as a syntax error.
 pub(crate) fn check_values(
     view: &ReadView,
     description: &AttributeDescription,
@@ -33,6 +34,11 @@ pub(crate) fn check_values(
         ));
     }
     for (index, value) in values.iter().enumerate() {
+        let is_valid = |value: &[u8]| attribute.syntax.validate(value).is_ok();
+        if value.trim_ascii().len() < value.len() && !is_valid(value) && is_valid(value.trim_ascii()) {
+            let why = format!("attribute {name}, value {}: begins or ends with a space; remove it", index + 1);
+            return Err(OpError::new(OpErrorKind::InvalidAttributeSyntax, why));
+        }
         attribute.syntax.validate_x509(value).map_err(|error| {
             OpError::new(OpErrorKind::InvalidAttributeSyntax, format!("attribute {name}, value {}: {error}", index + 1))
         })?;

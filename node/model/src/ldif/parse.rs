@@ -336,6 +336,8 @@ fn value(number: u64, spec: &[u8]) -> Result<Cow<'_, [u8]>, LdifError> {
     match spec {
         [b':', encoded @ ..] => decode_base64(number, encoded).map(Cow::Owned),
         [b'<', ..] => Err(LdifError::new(number, LdifErrorKind::UrlRefused)),
+        // Dumps of the first release write a value that begins with a tab this way.
+        [b' ', b'\t', ..] => Ok(Cow::Borrowed(&spec[1..])),
         _ => {
             // RFC 2849 allows only spaces here, but OpenLDAP skips tabs too.
             let start = spec.iter().position(|byte| !matches!(byte, b' ' | b'\t')).unwrap_or(spec.len());

@@ -41,7 +41,7 @@ fn change(text: &[u8]) -> Change<'static> {
 #[test]
 fn t41_lexical_rules() {
     let mut text = b"version: 1\r\ndn: cn=a,dc=example,\r\n dc=com\r\nobjectClass: device\r\n".to_vec();
-    text.extend_from_slice(b"# a comment\r\n folded: over two lines\r\ncn: a\r\nl:      v\r\nl: \tv\r\n");
+    text.extend_from_slice(b"# a comment\r\n folded: over two lines\r\ncn: a\r\nl:      v\r\nl:\t v\r\n");
     text.extend_from_slice(
         b"l:: \t aGVs\t bG8= \r\nl:: aGV\r\n sbG8\r\n =\r\nl:\r\nsn: Z\xc3\r\n \xbcrich\r\n\r\n\r\n",
     );

@@ -94,7 +94,7 @@ fn print_certificate(path: &Path) -> Result<(), String> {
     let who = present
         .identity
         .as_ref()
-        .map_or_else(|_| "not a node, administrator, reader or viewer".to_owned(), Identity::to_string);
+        .map_or_else(|_| "an authority, or a certificate without a role".to_owned(), Identity::to_string);
     let end = match present.days_left() {
         left if left < 0 => "EXPIRED".to_owned(),
         left => format!("good for {left} days"),
