@@ -247,7 +247,7 @@ fn a_regex_rule_matches_any_spelling_of_a_dn() {
         node.block(ExistingMode::Error, &[(dn, &attributes)]).into_result().unwrap();
     }
     let see = |name: &str| found(&node, &user(&node, name), TOP, "(sn=Hidden)").unwrap();
-    assert_eq!(see("Ann"), ["commonName=Top  Secret sn"]);
+    assert_eq!(see("Ann"), ["cn=Top  Secret sn"]);
     assert_eq!(see("Bob"), [""; 0]);
 }
 

@@ -134,12 +134,15 @@ fn malformed_commands_are_refused() {
         let operation = Operation::FeatureRaise(FeatureRaise { level: raise });
         assert_eq!(kind(configure(&mut node, operation)), UnwillingToPerform);
     }
-    node.raise();
+    let known = crate::command::FEATURE_LEVEL;
+    for level in 2..=known {
+        configure(&mut node, Operation::FeatureRaise(FeatureRaise { level })).unwrap();
+    }
     // This version does not support the next level, so apply fails without changing anything.
-    let raise = Command::new(&ADMIN, Operation::FeatureRaise(FeatureRaise { level: 3 }));
+    let raise = Command::new(&ADMIN, Operation::FeatureRaise(FeatureRaise { level: known + 1 }));
     let entry = node.entry(raise.to_payload().unwrap());
     assert!(node.directory.apply(&[entry]).is_err());
-    assert!(configure::prepare(&ADMIN, Operation::FeatureRaise(FeatureRaise { level: 3 })).is_err());
+    assert!(configure::prepare(&ADMIN, Operation::FeatureRaise(FeatureRaise { level: known + 1 })).is_err());
 
     let mut entry = node.entry(Bytes::new());
     if let Body::Command { stamp, .. } = &mut entry.body {
