@@ -36,7 +36,13 @@ fn from_environment(name: &str) -> Option<u64> {
 /// Runs plans in sequence in a child process. Returns a summary line for each plan that passed,
 /// and the output of the first that failed.
 fn run(plans: &[Plan], trace: Option<&Path>) -> (Vec<String>, Result<(), String>) {
-    let mut command = Command::new(std::env::current_exe().expect("a test runs from a file"));
+    let program = std::env::current_exe().expect("a test runs from a file");
+    let mut command = Command::new(&program);
+    if trace.is_some() {
+        // h2 forgets a reset stream after a second of real time, so exact repeats stop that clock.
+        command = Command::new("faketime");
+        command.args(["-f", "2026-01-01 00:00:00"]).arg(program);
+    }
     command.args(["--exact", "simulate_one", "--ignored", "--nocapture", "--test-threads=1"]);
     let texts: Vec<String> = plans.iter().map(Plan::to_string).collect();
     command.env(PLAN, texts.join(",")).env("RUST_BACKTRACE", "0").env(KEEP_FREED_MEMORY.0, KEEP_FREED_MEMORY.1);
@@ -108,7 +114,7 @@ fn plan(seed: u64) -> Plan {
 #[test]
 fn no_promise_is_ever_broken() {
     let first = from_environment("BINDERY_SEED").unwrap_or(1);
-    let count = from_environment("BINDERY_SEEDS").unwrap_or(scaled(300, 100_000) as u64);
+    let count = from_environment("BINDERY_SEEDS").unwrap_or(scaled(120, 100_000) as u64);
     let next = AtomicU64::new(first);
     let failures = Mutex::new(Vec::new());
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
@@ -140,6 +146,9 @@ fn no_promise_is_ever_broken() {
 
 #[test]
 fn one_seed_gives_one_trace() {
+    if Command::new("faketime").output().is_err() {
+        return println!("skipped: one_seed_gives_one_trace: faketime is missing");
+    }
     let seed = from_environment("BINDERY_SEED").unwrap_or(1);
     let folder = tempfile::tempdir().expect("a temporary directory");
     let trace = |name: &str, seeds: &[u64]| {

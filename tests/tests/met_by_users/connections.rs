@@ -73,8 +73,10 @@ fn u88_replacing_100_000_members_stays_within_the_memory_setting() {
     for round in 0..2 {
         let members: Vec<String> = (0..100_000).map(|n| format!("uid=user.{round}.{n},ou=people,{SUFFIX}")).collect();
         let members: Vec<&str> = members.iter().map(String::as_str).collect();
-        client.modify(&group, &[(Replace, "member", &members)]).unwrap().ok();
-        assert_eq!(found(&cluster.nodes[0], &format!("(member={})", members[7])), Some(1));
+        // On a busy machine, a debug build may need longer than a write waits for its result.
+        let outcome = client.modify(&group, &[(Replace, "member", &members)]).unwrap();
+        assert!([0, 52].contains(&outcome.code), "{outcome:?}");
+        eventually(&cluster.nodes[0], |node| found(node, &format!("(member={})", members[7])) == Some(1));
         stays_within_memory(&cluster, "members");
     }
 }

@@ -29,7 +29,7 @@ impl Site<'_> {
         for (example, own) in [
             ("/etc/ldap/slapd.d", "slapd.d".to_owned()),
             ("ldap://old.example.com", format!("ldap://{address}")),
-            ("ldaps://new.example.com", node.url()),
+            ("ldaps://new.example.com:1636", node.url()),
         ] {
             has(&page, example);
             page = page.replace(example, &own);
