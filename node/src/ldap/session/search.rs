@@ -32,13 +32,11 @@ impl Session {
         // serve the requests that arrive from now on.
         self.connection.forget_view();
         loop {
+            search.wait(self.flush()).await?;
+            // Every connection may be waiting for a turn, and no budget covers their buffers.
+            self.connection.output = Vec::new();
             // Let the runtime poll the sockets, also between searches that were sent together.
             tokio::task::yield_now().await;
-            // A long search must not hold back its results, or the responses to earlier requests.
-            let is_long = slices >= limits::SHORT_SEARCH_SLICES;
-            if slice != Slice::More || is_long || self.connection.output.len() >= self.flush_threshold() {
-                search.wait(self.flush()).await?;
-            }
             let mut outgoing = None;
             match slice {
                 Slice::Done | Slice::Waiting => return Ok(slice),
@@ -62,7 +60,7 @@ impl Session {
             slice = search.slice(&mut self.connection);
             self.connection.turn = None;
             slices = slices.saturating_add(1);
-            if is_long {
+            if slices >= limits::SHORT_SEARCH_SLICES {
                 pause = server.lane.pause(began.elapsed(), begun);
             }
             // The large entry is now in the output buffer. Send it before releasing its permit.
