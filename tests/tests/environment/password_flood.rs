@@ -35,23 +35,29 @@ fn guess(address: SocketAddr, guesser: usize, refused: &AtomicUsize) -> std::io:
     Ok(())
 }
 
-/// The honest client has the worst position: the guessers' address, a new connection for every
-/// login, and a hash that needs the pool.
+fn p99(mut times: Vec<Duration>) -> Duration {
+    times.sort();
+    times[times.len() * 99 / 100]
+}
+
+/// The honest clients have the worst position: the guessers' address, and a new connection for
+/// every login. One has a fast hash. The other's needs the pool, and can take 50 ms by itself.
 fn flood(hashes: &[&str], policy: Option<&str>) {
     let own = String::from_utf8(Scheme::Argon2id.hash(b"secret", [7; 16])).unwrap();
     let victims: String = (0..VICTIMS).map(|n| person(&format!("v{n}"), hashes[n % hashes.len()])).collect();
     let options = ClusterOptions { memory: "512MiB".into(), ..single() };
-    let cluster = loaded(options, &format!("{TOP}{}{victims}", person("honest", &own)));
+    let cluster = loaded(options, &format!("{TOP}{}{}{victims}", person("argon", &own), person("fast", HASH)));
     let node = &cluster.nodes[0];
     if let Some(policy) = policy {
         set_policy(node, policy);
     }
-    let time_login = || {
+    let time_login = |uid| {
         let began = Instant::now();
-        login(node, "honest");
+        login(node, uid);
         began.elapsed()
     };
-    let quiet = (0..3).map(|_| time_login()).min().unwrap();
+    time_login("fast");
+    let quiet = p99((0..scaled(3, 200)).map(|_| time_login("argon")).collect());
     let (index, lines, began) = (log_index(node), node.output().lines().count(), Instant::now());
     let refused = Arc::new(AtomicUsize::new(0));
     for guesser in 0..GUESSERS {
@@ -59,16 +65,16 @@ fn flood(hashes: &[&str], policy: Option<&str>) {
         std::thread::spawn(move || guess(address, guesser, &refused));
     }
     eventually(node, |_| refused.load(Relaxed) > 0);
-    let mut times = Vec::new();
-    while times.len() < scaled(15, 1000) || began.elapsed() < Duration::from_secs(2) {
-        times.push(time_login());
+    let (mut times, mut fast) = (Vec::new(), Vec::new());
+    while times.len() < scaled(15, 500) || began.elapsed() < Duration::from_secs(2) {
+        times.push(time_login("argon"));
+        fast.push(time_login("fast"));
     }
-    times.sort();
-    let p99 = times[times.len() * 99 / 100];
+    let (logins, argon, fast) = (times.len(), p99(times), p99(fast));
     let (entries, lines) = (log_index(node) - index, node.output().lines().count() - lines);
     let (refused, seconds) = (refused.load(Relaxed), began.elapsed().as_secs() as usize + 1);
     println!(
-        "{seconds} s, {refused} guesses, {entries} log entries, {lines} lines; login {quiet:?} alone, p99 {p99:?}"
+        "{seconds} s, {refused} guesses, {entries} log entries, {lines} lines; p99 {fast:?}, Argon2 {argon:?} ({quiet:?} alone)"
     );
 
     // These are the rates in docs/passwords.md.
@@ -76,10 +82,11 @@ fn flood(hashes: &[&str], policy: Option<&str>) {
     assert!(lines <= 30 * seconds.div_ceil(60), "{}", node.output());
     assert!(policy.is_none() || entries > 0);
     // In a common queue, every guesser would get a turn for each honest login.
-    assert!(refused < times.len() * GUESSERS / 3);
+    assert!(refused < logins * GUESSERS / 3);
     has(&node.output(), "a flood of failed logins");
     if scaled(0, 1) == 1 {
-        assert!(p99 < Duration::from_millis(50));
+        assert!(fast < Duration::from_millis(50));
+        assert!(argon < quiet + Duration::from_millis(50));
     }
 }
 
