@@ -15,10 +15,10 @@ fn finding(node: &Node, check: &str) -> Value {
 #[test]
 fn u82_local_status_does_not_judge_nodes_that_it_never_asked() {
     let cluster = ProcessCluster::start(ClusterOptions { nodes: 2, ..single() });
-    for format in ["table", "json"] {
-        let status = text(&cluster.nodes[0].admin(&["status", "--local", "-o", format]));
-        assert!(status.contains("not asked") && !status.contains("unreachable"), "{status}");
-    }
+    let status = |format| text(&cluster.nodes[0].admin(&["status", "--local", "-o", format]));
+    let table = status("table");
+    assert!(table.contains("not asked") && !table.contains("unreachable"), "{table}");
+    has(&status("json").replace(' ', ""), "\"asked\":false");
 }
 
 #[test]

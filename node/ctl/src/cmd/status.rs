@@ -58,7 +58,8 @@ struct PrintedNode<'a> {
     name: &'a str,
     id: Option<u64>,
     address: &'a str,
-    /// With `--local`, nothing is known about the other nodes.
+    /// With `--local`, nothing is known about the other nodes. Scripts rely on the set of roles,
+    /// so theirs stays "unreachable".
     asked: bool,
     reachable: bool,
     role: &'static str,
@@ -237,7 +238,7 @@ fn row(node: &PrintedNode<'_>, now_s: u64) -> Vec<String> {
     vec![
         node.name.to_owned(),
         output::id(node.id),
-        node.role.to_owned(),
+        if node.asked { node.role } else { "not asked" }.to_owned(),
         output::known(node.term),
         output::known(node.applied),
         output::known(node.lag),
@@ -277,13 +278,7 @@ fn printed(reply: &StatusReply, local: bool) -> Printed<'_> {
                 address: &status.address,
                 asked: status.reachable || !local,
                 reachable: status.reachable,
-                role: if status.reachable {
-                    role(status.role())
-                } else if local {
-                    "not asked"
-                } else {
-                    "unreachable"
-                },
+                role: if status.reachable { role(status.role()) } else { "unreachable" },
                 voter: status.voter,
                 term: status.reachable.then_some(status.term),
                 commit: status.commit,
