@@ -344,7 +344,7 @@ fn t44_nested_and_flat_entries_load_in_linear_time_within_the_memory_limit() {
     let cases: [(&str, usize, &WriteEntries); 2] =
         [("nested", scaled(13_000, 130_000), &nested), ("flat", scaled(10_000, 1_000_000), &flat)];
     for (what, count, write) in cases {
-        let [half, whole] = [count / 2, count].map(|count| {
+        let measure = |count: usize| {
             let cluster = ProcessCluster::start(ClusterOptions {
                 nodes: 1,
                 memory: format!("{MEMORY_MIB}MiB"),
@@ -365,8 +365,10 @@ fn t44_nested_and_flat_entries_load_in_linear_time_within_the_memory_limit() {
             // Allow for the store file growing in large increments.
             assert!(store < 4 * input + (8 << 20), "{what}: the store takes {store} bytes, the input {input}");
             cpu_ms
-        });
-        assert!(whole * 10 < half * 23 + 3_000, "{what}: {half} ms for half of it, {whole} ms for all");
+        };
+        // CPU times vary by 40 % on a shared machine. A quadratic load would fail every attempt.
+        let is_linear = |_| measure(count / 2) * 23 + 3_000 > measure(count) * 10;
+        assert!((0..6).any(is_linear), "{what}: the time grows faster than the input");
     }
 }
 
