@@ -69,6 +69,10 @@ pub struct Session {
 impl Session {
     /// Creates an anonymous session.
     pub fn new(server: Arc<Server>, stream: Transport, link: Link) -> Session {
+        Session::over(stream, Connection::new(server, link))
+    }
+
+    fn over(stream: Transport, connection: Connection) -> Session {
         Session {
             stream,
             input: Vec::new(),
@@ -76,7 +80,7 @@ impl Session {
             incoming: None,
             followers: Vec::new(),
             checked: Instant::now(),
-            connection: Connection::new(server, link),
+            connection,
         }
     }
 
@@ -127,16 +131,7 @@ impl Session {
         match tls.accept(stream).await {
             Ok(stream) => {
                 connection.link.tls = true;
-                let stream = Transport::Tls(Box::new(stream));
-                Some(Session {
-                    stream,
-                    input: Vec::new(),
-                    start: 0,
-                    incoming: None,
-                    followers: Vec::new(),
-                    checked: Instant::now(),
-                    connection,
-                })
+                Some(Session::over(Transport::Tls(Box::new(stream)), connection))
             }
             Err(error) => {
                 connection.log_closing(format_args!("StartTLS: {error}"));
