@@ -119,14 +119,18 @@ pub fn insert(
     key: &[u8],
     value: CellValue<'_>,
 ) -> Result<Option<OldValue>, StoreError> {
+    if let Some(old) = insert_in_last_leaf(pages, root.tree, run, key, value) {
+        return Ok(old);
+    }
     let Path { mut steps, pointer, mut owned } = descend(pages, root, key)?;
+    pages.set_last_leaf(root.tree, pointer);
     let bytes = pages.cache().bytes_mut(&mut owned);
     let found = Node::new(bytes).search(key);
     let mut in_run = false;
     let (index, old) = match found {
         Ok(index) => {
             let old = OldValue::of(key, Node::new(bytes).value(index));
-            if node::overwrite(bytes, index, value) {
+            if node::replace(bytes, index, value) {
                 return Ok(Some(old));
             }
             node::remove(bytes, index);
@@ -138,8 +142,7 @@ pub fn insert(
         }
     };
     if !insert_in_place(bytes, index, key, value) {
-        // Most updates that change a record's length end up here. Reuse the buffer, because
-        // allocating one would cost as much as rebuilding the leaf.
+        // Reuse the buffer, because allocating one would cost as much as rebuilding the leaf.
         let mut cells = std::mem::take(pages.spare_cells());
         cells.clear_for(true);
         cells.append_node(Node::new(pages.cache().bytes(&owned)), None, key.len() + value.bytes.len());
@@ -148,6 +151,31 @@ pub fn insert(
         lay_out(pages, root, &mut steps, WritableNode { pointer, owned, level: 0 }, cells, index, ascending)?;
     }
     Ok(old)
+}
+
+/// Tries to insert without a descent, since sorted writes mostly stay in one leaf. Returns `None`,
+/// and changes nothing, if the key may belong to another leaf or the record does not fit.
+fn insert_in_last_leaf(
+    pages: &TxnPages,
+    tree: u32,
+    run: &mut Run,
+    key: &[u8],
+    value: CellValue<'_>,
+) -> Option<Option<OldValue>> {
+    let mut owned = pages.last_leaf(tree)?;
+    let bytes = pages.cache().bytes_mut(&mut owned);
+    match Node::new(bytes).search(key) {
+        Ok(index) => {
+            let old = OldValue::of(key, Node::new(bytes).value(index));
+            node::replace(bytes, index, value).then_some(Some(old))
+        }
+        // Only the parent knows where a key before the first or after the last one belongs.
+        Err(index) if index == 0 || index == Node::new(bytes).count() => None,
+        Err(index) => insert_in_place(bytes, index, key, value).then(|| {
+            run.continues(tree, Node::new(bytes), index, key);
+            None
+        }),
+    }
 }
 
 fn is_rightmost(pages: &TxnPages, steps: &[PathStep]) -> bool {

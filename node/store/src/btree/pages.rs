@@ -25,11 +25,33 @@ pub struct TxnPages {
     end: u64,
     /// A scratch buffer for rebuilding nodes.
     spare_cells: Cells,
+    /// The leaf of the latest insert, with its tree. This transaction has created it.
+    last_leaf: Option<(u32, PagePtr)>,
 }
 
 impl TxnPages {
     pub fn new(shared: Arc<Shared>, generation: u64) -> TxnPages {
-        TxnPages { shared, generation, freed: Vec::new(), pinned: Vec::new(), end: 0, spare_cells: Cells::default() }
+        TxnPages {
+            shared,
+            generation,
+            freed: Vec::new(),
+            pinned: Vec::new(),
+            end: 0,
+            spare_cells: Cells::default(),
+            last_leaf: None,
+        }
+    }
+
+    /// Remembers a writable leaf of `tree` for [`TxnPages::last_leaf`].
+    pub fn set_last_leaf(&mut self, tree: u32, leaf: PagePtr) {
+        self.last_leaf = Some((tree, leaf));
+    }
+
+    /// Returns the leaf of the latest insert, if it still belongs to `tree` and is cached. It is
+    /// not pinned, so the caller must not allocate pages while it uses it.
+    pub fn last_leaf(&self, tree: u32) -> Option<Owned> {
+        let (_, leaf) = self.last_leaf.filter(|(own, _)| *own == tree)?;
+        self.cache().own_unpublished(leaf)
     }
 
     pub fn generation(&self) -> u64 {
@@ -153,6 +175,7 @@ impl TxnPages {
 
     /// Frees a page: at once if this transaction created it, otherwise after the commit.
     pub fn free(&mut self, pointer: PagePtr) {
+        self.last_leaf.take_if(|(_, leaf)| *leaf == pointer);
         if pointer.generation == self.generation {
             self.shared.space.lock().free_uncommitted(pointer.block, pointer.order);
         } else {

@@ -79,10 +79,14 @@ pub fn encode_reference(value: &[u8], pointer: PagePtr) -> [u8; REFERENCE_BYTES]
 
 /// Returns the first four bytes of `suffix` as an integer with the same sort order.
 fn head_of(suffix: &[u8]) -> u32 {
-    let mut head = [0; 4];
-    let length = suffix.len().min(4);
-    head[..length].copy_from_slice(&suffix[..length]);
-    u32::from_be_bytes(head)
+    // A copy of variable length would be a function call.
+    u32::from_be_bytes(match *suffix {
+        [] => [0; 4],
+        [a] => [a, 0, 0, 0],
+        [a, b] => [a, b, 0, 0],
+        [a, b, c] => [a, b, c, 0],
+        [a, b, c, d, ..] => [a, b, c, d],
+    })
 }
 
 /// Returns the offset of the slots, which follow the header and the prefix.
@@ -175,7 +179,10 @@ impl<'a> Node<'a> {
         let (mut low, mut high) = (first, count);
         while low < high {
             let middle = (low + high) / 2;
-            let order = match self.slot(middle).2.cmp(&head) {
+            let (_, length, own_head) = self.slot(middle);
+            let order = match own_head.cmp(&head) {
+                // The shorter key is a prefix of the other, so the cell need not be read.
+                Ordering::Equal if length.min(suffix.len()) <= size_of_val(&head) => length.cmp(&suffix.len()),
                 Ordering::Equal => self.suffix(middle).cmp(suffix),
                 other => other,
             };
@@ -281,6 +288,34 @@ pub fn overwrite(bytes: &mut [u8], index: usize, value: CellValue<'_>) -> bool {
     put_u16(bytes, offset, value.bytes.len() as u16 | value.kind as u16);
     let start = offset + CELL_HEADER_BYTES + length;
     bytes[start..start + value.bytes.len()].copy_from_slice(value.bytes);
+    true
+}
+
+/// Replaces the value of a cell with one of any length, by moving the cells below it. This leaves
+/// no garbage, so a record that changes often never forces a rebuild. Returns false if there is
+/// not enough contiguous free space.
+pub fn replace(bytes: &mut [u8], index: usize, value: CellValue<'_>) -> bool {
+    if overwrite(bytes, index, value) {
+        return true;
+    }
+    let node = Node::new(bytes);
+    let (offset, length, _) = node.slot(index);
+    let old_length = node.value(index).bytes.len();
+    let slots = slots_at(bytes)..slots_at(bytes) + node.count() * SLOT_BYTES;
+    let heap = get_u16(bytes, HEAP_AT) as usize;
+    if slots.end + value.bytes.len() > heap + old_length {
+        return false;
+    }
+    let moved = |at: usize| at + old_length - value.bytes.len();
+    let start = offset + CELL_HEADER_BYTES + length;
+    put_u16(bytes, offset, value.bytes.len() as u16 | value.kind as u16);
+    bytes.copy_within(heap..start, moved(heap));
+    bytes[moved(start)..start + old_length].copy_from_slice(value.bytes);
+    put_u16(bytes, HEAP_AT, moved(heap) as u16);
+    for slot in bytes[slots].as_chunks_mut::<SLOT_BYTES>().0 {
+        let own = get_u16(slot, 0) as usize;
+        put_u16(slot, 0, if own <= offset { moved(own) } else { own } as u16);
+    }
     true
 }
 
