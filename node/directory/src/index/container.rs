@@ -5,6 +5,10 @@
 //! containers are never stored. Encoded containers come from disk, so decoding checks every
 //! invariant that the operations rely on.
 
+mod edit;
+#[cfg(test)]
+mod tests;
+
 use std::ops::RangeInclusive;
 
 /// Above this count a bitmap (8 KiB) is smaller than an array of two bytes per id.
@@ -12,6 +16,9 @@ pub const ARRAY_MAX: usize = 4096;
 
 const WORDS: usize = 1024;
 const BITMAP_BYTES: usize = WORDS * 8;
+
+/// Room in a decoded array for the ids that a typical batch adds, which saves a reallocation.
+const SPARE_VALUES: usize = 16;
 
 const TAG_ARRAY: u8 = 0;
 const TAG_BITMAP: u8 = 1;
@@ -62,11 +69,28 @@ fn empty_words() -> Box<[u64; WORDS]> {
     Box::new([0; WORDS])
 }
 
-fn push_run(runs: &mut Vec<(u16, u16)>, value: u16) {
-    match runs.last_mut() {
-        Some((_, last)) if *last != u16::MAX && *last + 1 == value => *last = value,
-        _ => runs.push((value, value)),
+/// Returns each item with its successor. Unlike loops over `windows`, folds over this vectorise.
+fn neighbours<T>(items: &[T]) -> impl Iterator<Item = (&T, &T)> {
+    items.iter().zip(items.get(1..).unwrap_or_default())
+}
+
+/// Returns the runs of a bitmap, in time that depends on their number and not on their length.
+fn runs_of(words: &[u64; WORDS], count: usize) -> Vec<(u16, u16)> {
+    let mut runs: Vec<(u16, u16)> = Vec::with_capacity(count);
+    for (index, word) in words.iter().enumerate() {
+        let mut rest = *word;
+        while rest != 0 {
+            let start = rest.trailing_zeros();
+            let end = start + (rest >> start).trailing_ones();
+            let (first, last) = ((index * 64) as u16 + start as u16, (index * 64) as u16 + (end - 1) as u16);
+            match runs.last_mut() {
+                Some((_, before)) if *before + 1 == first => *before = last,
+                _ => runs.push((first, last)),
+            }
+            rest &= u64::MAX.checked_shl(end).unwrap_or(0);
+        }
     }
+    runs
 }
 
 impl Container {
@@ -169,8 +193,9 @@ impl Container {
     fn run_count(&self) -> usize {
         match self {
             Container::Array(values) => {
-                let joined = values.windows(2).filter(|pair| pair[0] + 1 == pair[1]).count();
-                values.len() - joined
+                // Counting in 16 bits lets the compiler compare eight pairs at once.
+                let joined = neighbours(values).fold(0u16, |sum, (a, b)| sum + u16::from(b.wrapping_sub(*a) == 1));
+                values.len() - usize::from(joined)
             }
             Container::Bitmap(words) => {
                 let mut before = 0;
@@ -191,12 +216,14 @@ impl Container {
         let runs = self.run_count();
         let array_bytes = if count <= ARRAY_MAX { count * 2 } else { usize::MAX };
         if runs * 4 < array_bytes.min(BITMAP_BYTES) {
-            if matches!(self, Container::Runs(_)) {
-                return self;
-            }
-            let mut out = Vec::with_capacity(runs);
-            self.for_each(|value| push_run(&mut out, value));
-            return Container::Runs(out);
+            return Container::Runs(match self {
+                Container::Runs(own) => own,
+                Container::Bitmap(words) => runs_of(&words, runs),
+                Container::Array(values) => {
+                    let consecutive = values.chunk_by(|a, b| a + 1 == *b);
+                    consecutive.map(|run| (run[0], run[run.len() - 1])).collect()
+                }
+            });
         }
         if count <= ARRAY_MAX {
             if matches!(self, Container::Array(_)) {
@@ -268,38 +295,18 @@ impl Container {
         Container::Bitmap(words).normalised()
     }
 
-    /// Adds ascending values, and returns how many were new.
-    pub fn insert(&mut self, values: &[u16]) -> usize {
-        let before = self.len();
-        let grown = match self {
-            // Ids are allocated in ascending order, so bulk writes mostly append.
-            Container::Array(own)
-                if own.len() + values.len() <= ARRAY_MAX
-                    && own.last().zip(values.first()).is_some_and(|(last, first)| last < first && first - last > 1) =>
-            {
-                own.extend_from_slice(values);
-                // A single isolated id never makes runs the smaller form, but several ids can.
-                if values.len() > 1 {
-                    *self = std::mem::replace(self, Container::Array(Vec::new())).normalised();
-                }
-                return values.len();
+    /// Removes the ascending values `removed` and then adds the ascending values `added`. Returns
+    /// how many were present and how many were new.
+    pub fn update(&mut self, removed: &[u16], added: &[u16]) -> (usize, usize) {
+        let counts = match self {
+            Container::Array(values) => (edit::remove_values(values, removed), edit::add_values(values, added)),
+            Container::Bitmap(words) => {
+                (edit::set_bits(&mut **words, removed, false), edit::set_bits(&mut **words, added, true))
             }
-            Container::Runs(runs) if runs.last().zip(values.first()).is_some_and(|((_, last), first)| last < first) => {
-                values.iter().for_each(|value| push_run(runs, *value));
-                *self = std::mem::replace(self, Container::Array(Vec::new())).normalised();
-                return values.len();
-            }
-            _ => self.or(&Container::Array(values.to_vec())),
+            Container::Runs(runs) => (edit::remove_from_runs(runs, removed), edit::add_to_runs(runs, added)),
         };
-        *self = grown.normalised();
-        self.len() - before
-    }
-
-    /// Removes ascending values, and returns how many were present.
-    pub fn remove(&mut self, values: &[u16]) -> usize {
-        let before = self.len();
-        *self = self.and_not(&Container::Array(values.to_vec())).normalised();
-        before - self.len()
+        *self = std::mem::replace(self, Container::Array(Vec::new())).normalised();
+        counts
     }
 
     /// Appends the stored form to `out`.
@@ -307,24 +314,15 @@ impl Container {
         match self {
             Container::Array(values) => {
                 out.push(TAG_ARRAY);
-                let start = out.len();
-                out.resize(start + values.len() * 2, 0);
-                for (place, value) in out[start..].as_chunks_mut::<2>().0.iter_mut().zip(values) {
-                    *place = value.to_le_bytes();
-                }
+                append(out, values, |value| value.to_le_bytes());
             }
             Container::Bitmap(words) => {
                 out.push(TAG_BITMAP);
-                for word in words.iter() {
-                    out.extend_from_slice(&word.to_le_bytes());
-                }
+                append(out, &**words, |word| word.to_le_bytes());
             }
             Container::Runs(runs) => {
                 out.push(TAG_RUNS);
-                for (first, last) in runs {
-                    out.extend_from_slice(&first.to_le_bytes());
-                    out.extend_from_slice(&last.to_le_bytes());
-                }
+                append(out, runs, |(first, last)| (u32::from(*first) | u32::from(*last) << 16).to_le_bytes());
             }
         }
     }
@@ -341,13 +339,22 @@ impl Container {
     }
 }
 
+fn append<T, const N: usize>(out: &mut Vec<u8>, items: &[T], bytes_of: impl Fn(&T) -> [u8; N]) {
+    let start = out.len();
+    out.resize(start + items.len() * N, 0);
+    for (place, item) in out[start..].as_chunks_mut::<N>().0.iter_mut().zip(items) {
+        *place = bytes_of(item);
+    }
+}
+
 fn decode_array(body: &[u8]) -> Result<Container, ContainerError> {
     let (pairs, rest) = body.as_chunks::<2>();
     if pairs.is_empty() || !rest.is_empty() || pairs.len() > ARRAY_MAX {
         return Err(ContainerError::Length);
     }
-    let values: Vec<u16> = pairs.iter().map(|pair| u16::from_le_bytes(*pair)).collect();
-    if values.windows(2).any(|pair| pair[0] >= pair[1]) {
+    let mut values = Vec::with_capacity(pairs.len() + SPARE_VALUES);
+    values.extend(pairs.iter().map(|pair| u16::from_le_bytes(*pair)));
+    if neighbours(&values).fold(false, |wrong, (a, b)| wrong | (a >= b)) {
         return Err(ContainerError::Order);
     }
     Ok(Container::Array(values))
@@ -374,8 +381,8 @@ fn decode_runs(body: &[u8]) -> Result<Container, ContainerError> {
         .iter()
         .map(|quad| (u16::from_le_bytes([quad[0], quad[1]]), u16::from_le_bytes([quad[2], quad[3]])))
         .collect();
-    let ordered = runs.iter().all(|(first, last)| first <= last)
-        && runs.windows(2).all(|pair| u32::from(pair[0].1) + 1 < u32::from(pair[1].0));
+    let ordered = runs.iter().fold(true, |ordered, (first, last)| ordered & (first <= last))
+        && neighbours(&runs).fold(true, |ordered, (a, b)| ordered & (a.1.saturating_add(1) < b.0));
     if ordered { Ok(Container::Runs(runs)) } else { Err(ContainerError::Order) }
 }
 
@@ -402,78 +409,4 @@ fn merge(a: &[u16], b: &[u16]) -> Vec<u16> {
     out.extend_from_slice(&a[i..]);
     out.extend_from_slice(&b[j..]);
     out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-    use std::collections::BTreeSet;
-
-    /// Generates sparse sets, dense sets and runs, to cover all three representations.
-    fn values() -> impl Strategy<Value = BTreeSet<u16>> {
-        let sparse = proptest::collection::btree_set(any::<u16>(), 0..200);
-        let close = proptest::collection::btree_set(0u16..500, 0..200);
-        let runs = proptest::collection::vec((any::<u16>(), 0u16..9000), 0..6)
-            .prop_map(|runs| runs.into_iter().flat_map(|(first, len)| first..=first.saturating_add(len)).collect());
-        let steps = (2u16..9, any::<u16>()).prop_map(|(step, to)| (0..to).step_by(usize::from(step)).collect());
-        prop_oneof![sparse, close, runs, steps]
-    }
-
-    fn container(set: &BTreeSet<u16>) -> Container {
-        Container::from_sorted(&set.iter().copied().collect::<Vec<_>>())
-    }
-
-    fn members(container: &Container) -> BTreeSet<u16> {
-        let mut out = BTreeSet::new();
-        container.for_each(|value| assert!(out.insert(value)));
-        assert_eq!(out.len(), container.len());
-        out
-    }
-
-    #[test]
-    fn appending_to_runs_keeps_the_smallest_form() {
-        let mut values: Vec<u16> = (0..500).filter(|value| value % 50 != 7).collect();
-        let mut container = Container::from_sorted(&values);
-        assert!(matches!(container, Container::Runs(_)));
-        for more in [&[500][..], &[502, 503, 505], &(600..1800).step_by(2).collect::<Vec<u16>>(), &[u16::MAX]] {
-            assert_eq!(container.insert(more), more.len());
-            values.extend(more);
-            assert_eq!(container, Container::from_sorted(&values));
-        }
-        assert!(matches!(container, Container::Array(_)));
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(128))]
-        #[test]
-        fn operations_agree_with_a_set(a in values(), b in values(), from in any::<u16>()) {
-            let (x, y) = (container(&a), container(&b));
-            prop_assert_eq!(members(&x), a.clone());
-            prop_assert_eq!(members(&x.and(&y)), a.intersection(&b).copied().collect::<BTreeSet<_>>());
-            prop_assert_eq!(members(&x.or(&y)), a.union(&b).copied().collect::<BTreeSet<_>>());
-            prop_assert_eq!(members(&x.and_not(&y)), a.difference(&b).copied().collect::<BTreeSet<_>>());
-            prop_assert_eq!(x.contains(from), a.contains(&from));
-            prop_assert_eq!(x.next_at_or_after(from), a.range(from..).next().copied());
-            let list: Vec<u16> = b.iter().copied().collect();
-            let mut grown = x.clone();
-            prop_assert_eq!(grown.insert(&list), b.difference(&a).count());
-            prop_assert_eq!(members(&grown), a.union(&b).copied().collect::<BTreeSet<_>>());
-            prop_assert_eq!(grown.remove(&list), b.len());
-            prop_assert_eq!(members(&grown), a.difference(&b).copied().collect::<BTreeSet<_>>());
-            if !a.is_empty() {
-                let mut bytes = Vec::new();
-                x.encode(&mut bytes);
-                prop_assert!(bytes.len() <= 1 + BITMAP_BYTES);
-                prop_assert_eq!(Container::decode(&bytes), Ok(x));
-            }
-        }
-
-        #[test]
-        fn decoding_any_bytes_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-            if let Ok(container) = Container::decode(&bytes) {
-                prop_assert!(!members(&container).is_empty());
-            }
-        }
-    }
 }

@@ -10,6 +10,9 @@ use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, AttributeType, Schema};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Most keys are shorter, so buffers of this size rarely have to grow.
+const USUAL_KEY_BYTES: usize = 128;
+
 /// Keys of one entry in one index tree, ascending.
 pub type Keys = BTreeSet<Vec<u8>>;
 
@@ -34,13 +37,11 @@ pub fn each_entry_key<V: AsRef<[u8]>>(
     schema: &Schema,
     emit: &mut impl FnMut(&[u8]),
 ) {
-    let Some(mut maker) = KeyMaker::new(index, types, schema) else { return };
     let subtypes = schema.subtypes(index.attribute);
-    for own in &entry.attributes {
-        if own.description.id == index.attribute || subtypes.contains(&own.description.id) {
-            maker.each_key(&own.values, schema, emit);
-        }
-    }
+    let is_indexed = |id: AttrId| id == index.attribute || subtypes.contains(&id);
+    let mut indexed = entry.attributes.iter().filter(|own| is_indexed(own.description.id)).peekable();
+    let Some(mut maker) = indexed.peek().and_then(|_| KeyMaker::new(index, types, schema)) else { return };
+    indexed.for_each(|own| maker.each_key(&own.values, schema, emit));
 }
 
 /// Calls `emit` with each key that an entry loses (false) or gains (true) when it changes from
@@ -146,8 +147,8 @@ impl KeyMaker {
             approx: attribute.equality.filter(|_| types.has(IndexTypes::APPROX)),
             substring: attribute.substring.filter(|_| types.has(IndexTypes::SUBSTRING)),
             last_classes: Default::default(),
-            form: Vec::new(),
-            key: Vec::new(),
+            form: Vec::with_capacity(USUAL_KEY_BYTES),
+            key: Vec::with_capacity(USUAL_KEY_BYTES),
         })
     }
 

@@ -9,7 +9,7 @@
 use super::definition::{Index, Indexes};
 use super::idset::IdSet;
 use super::keys;
-use super::posting;
+use super::posting::ListWriter;
 use super::record::Kind;
 use super::types::IndexTypes;
 use crate::error::DirectoryError;
@@ -17,6 +17,7 @@ use crate::pace::yield_cpu_at;
 use bindery_model::entry::{Attribute, Entry};
 use bindery_model::schema::{AttrId, Schema};
 use bindery_store::{TreeId, WriteTxn};
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 struct Delta {
@@ -28,8 +29,14 @@ struct Delta {
     id: u64,
 }
 
+const PREFIX_BYTES: usize = size_of::<u64>();
+
 /// The number of lists to write before yielding the CPU, about 0.5 ms of work.
 const LISTS_PER_YIELD: usize = 128;
+
+/// An entry with up to this many bytes of values buffers its keys as they come, even if some
+/// repeat. A larger one could repeat a gram so often that the buffer would exceed its budget.
+const SMALL_ENTRY_BYTES: usize = 8 << 10;
 
 /// Pending changes to posting lists.
 pub(crate) struct Deltas {
@@ -69,10 +76,7 @@ impl Deltas {
     fn push(&mut self, tree: TreeId, key: &[u8], id: u64, add: bool) {
         let key_start = self.keys.len();
         self.keys.extend_from_slice(key);
-        let mut prefix = [0; 8];
-        let known = key.len().min(prefix.len());
-        prefix[..known].copy_from_slice(&key[..known]);
-        let prefix = u64::from_be_bytes(prefix);
+        let prefix = (0..PREFIX_BYTES).fold(0, |prefix, at| prefix << 8 | u64::from(key.get(at).copied().unwrap_or(0)));
         let prompt = self.prompt_trees.contains(&tree) && key.first() == Some(&(Kind::Equality as u8));
         let lists = if prompt { &mut self.prompt } else { &mut self.lists };
         lists.entry(tree).or_default().push(Delta { prefix, key_start, key_len: key.len() as u32, add, id });
@@ -119,14 +123,20 @@ impl Deltas {
     }
 
     fn all(&mut self, indexes: &Indexes, schema: &Schema, id: u64, entry: &Entry, add: bool) {
+        let bytes: usize = entry.attributes.iter().flat_map(|own| &own.values).map(Vec::len).sum();
         for (index, types) in keys::maintained(indexes) {
-            for key in keys::entry_keys(index, types, entry, schema) {
+            let mut buffer = |key: &[u8]| {
                 if add {
                     // A new entry cannot be in the `removed` tree.
-                    self.push(index.tree, &key, id, true);
+                    self.push(index.tree, key, id, true);
                 } else {
-                    self.change_list(index, &key, id, false);
+                    self.change_list(index, key, id, false);
                 }
+            };
+            if bytes <= SMALL_ENTRY_BYTES {
+                keys::each_entry_key(index, types, entry, schema, &mut buffer);
+            } else {
+                keys::entry_keys(index, types, entry, schema).iter().for_each(|key| buffer(key));
             }
         }
     }
@@ -145,7 +155,7 @@ impl Deltas {
     /// Writes the changes of one index, so that apply can read it.
     pub(crate) fn write_one(&mut self, txn: &mut WriteTxn, tree: TreeId) -> Result<(), DirectoryError> {
         self.end_command(txn)?;
-        self.lists.remove(&tree).map_or(Ok(()), |list| write_tree(txn, tree, list, &self.keys))
+        write(txn, self.lists.remove_entry(&tree), &self.keys)
     }
 
     /// Returns the pending additions to a list and the pending removals from it. Scans all pending
@@ -174,31 +184,34 @@ fn key_of<'k>(delta: &Delta, keys: &'k [u8]) -> &'k [u8] {
     &keys[delta.key_start..delta.key_start + delta.key_len as usize]
 }
 
-fn write(txn: &mut WriteTxn, lists: BTreeMap<TreeId, Vec<Delta>>, keys: &[u8]) -> Result<(), DirectoryError> {
-    for (tree, list) in lists {
-        write_tree(txn, tree, list, keys)?;
-    }
-    Ok(())
+fn compare_keys(a: &Delta, b: &Delta, keys: &[u8]) -> Ordering {
+    a.prefix.cmp(&b.prefix).then_with(|| {
+        if a.key_len.min(b.key_len) as usize <= PREFIX_BYTES {
+            // The shorter key is a prefix of the other.
+            a.key_len.cmp(&b.key_len)
+        } else {
+            key_of(a, keys).cmp(key_of(b, keys))
+        }
+    })
 }
 
-fn write_tree(txn: &mut WriteTxn, tree: TreeId, mut list: Vec<Delta>, keys: &[u8]) -> Result<(), DirectoryError> {
-    let key = |delta: &Delta| key_of(delta, keys);
-    // The sort must be stable, so that the last change to an id wins.
-    list.sort_by(|a, b| (a.prefix, key(a), a.id).cmp(&(b.prefix, key(b), b.id)));
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
-    for (at, same) in list.chunk_by(|a, b| a.prefix == b.prefix && key(a) == key(b)).enumerate() {
-        yield_cpu_at(at, LISTS_PER_YIELD);
-        added.clear();
-        removed.clear();
-        for of_id in same.chunk_by(|a, b| a.id == b.id) {
-            let Some(last) = of_id.last() else { continue };
-            if last.add { added.push(last.id) } else { removed.push(last.id) }
-        }
-        if !removed.is_empty() {
-            posting::remove(txn, tree, key(&same[0]), &removed)?;
-        }
-        if !added.is_empty() {
-            posting::add(txn, tree, key(&same[0]), &added)?;
+fn write(
+    txn: &mut WriteTxn,
+    lists: impl IntoIterator<Item = (TreeId, Vec<Delta>)>,
+    keys: &[u8],
+) -> Result<(), DirectoryError> {
+    let (mut writer, mut added, mut removed) = (ListWriter::default(), Vec::new(), Vec::new());
+    for (tree, mut list) in lists {
+        // The sort must be stable, so that the last change to an id wins.
+        list.sort_by(|a, b| compare_keys(a, b, keys).then(a.id.cmp(&b.id)));
+        for (at, same) in list.chunk_by(|a, b| compare_keys(a, b, keys).is_eq()).enumerate() {
+            yield_cpu_at(at, LISTS_PER_YIELD);
+            added.clear();
+            removed.clear();
+            for last in same.chunk_by(|a, b| a.id == b.id).filter_map(<[Delta]>::last) {
+                if last.add { added.push(last.id) } else { removed.push(last.id) }
+            }
+            writer.update(txn, tree, key_of(&same[0], keys), &removed, &added)?;
         }
     }
     Ok(())

@@ -4,195 +4,31 @@
 //! removals. Replicas split the log into different batches, and must still end up with the same
 //! records and digests.
 
-use super::container::{Container, ContainerError};
+mod stored;
+mod writer;
+
+pub use stored::PostingError;
+pub(super) use writer::ListWriter;
+
+use self::stored::{bad_container, container, corrupt, header, read_chunks};
+use super::container::Container;
 use super::idset::{IdSet, Union, chunk_of, join, low_of};
-use super::list_builder::ListBuilder;
 use super::record::{
-    CHUNK_MARK, CHUNK_SUFFIX, CHUNKS_END, Header, Kind, LIST_MAX, ORDERED_MAX, TAG_ONE, chunk_key, chunk_number, cut,
-    encode_chunked, encode_list, record_key,
+    CHUNK_SUFFIX, CHUNKS_END, Header, Kind, ORDERED_MAX, TAG_ONE, chunk_key, chunk_number, cut, record_key,
 };
-use crate::error::{DirectoryError, Stop};
 use crate::tree::records::Records;
 use bindery_store::{Cursor, StoreError, TreeId, WriteTxn};
 use std::ops::Bound;
 
-/// A posting list could not be read or written.
-#[derive(Debug, thiserror::Error)]
-pub enum PostingError {
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// A record is malformed.
-    #[error("index tree {tree}: {what}")]
-    Corrupt {
-        /// The tree that holds the record.
-        tree: u32,
-        /// A description of the defect.
-        what: &'static str,
-    },
-}
-
-impl From<PostingError> for DirectoryError {
-    fn from(error: PostingError) -> DirectoryError {
-        match error {
-            PostingError::Store(error) => DirectoryError::Store(error),
-            corrupt @ PostingError::Corrupt { .. } => DirectoryError::inconsistent(corrupt.to_string()),
-        }
-    }
-}
-
-fn corrupt(tree: TreeId, what: &'static str) -> PostingError {
-    PostingError::Corrupt { tree: tree.0, what }
-}
-
-fn bad_container(tree: TreeId, error: ContainerError) -> PostingError {
-    corrupt(
-        tree,
-        match error {
-            ContainerError::Form => "unknown container form",
-            ContainerError::Length => "container length does not fit its form",
-            ContainerError::Order => "container ids are not ascending",
-        },
-    )
-}
-
-fn header(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<Option<Header>, PostingError> {
-    match records.record(tree, key, Header::decode)? {
-        None => Ok(None),
-        Some(Some(header)) => Ok(Some(header)),
-        Some(None) => Err(corrupt(tree, "malformed posting header")),
-    }
-}
-
-fn container(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<Option<Container>, PostingError> {
-    records.record(tree, key, Container::decode)?.transpose().map_err(|error| bad_container(tree, error))
-}
-
-fn by_chunk(ids: &[u64]) -> impl Iterator<Item = (u64, Vec<u16>)> {
-    ids.chunk_by(|a, b| chunk_of(*a) == chunk_of(*b))
-        .map(|group| (chunk_of(group[0]), group.iter().map(|id| low_of(*id)).collect()))
-}
-
-fn union_sorted(a: &[u64], b: &[u64]) -> Vec<u64> {
-    let mut out = [a, b].concat();
-    out.sort_unstable();
-    out.dedup();
-    out
-}
-
 /// Adds strictly ascending `ids` to the list of `key`. Returns how many were new.
 pub fn add(txn: &mut WriteTxn, tree: TreeId, key: &[u8], ids: &[u64]) -> Result<u64, PostingError> {
-    debug_assert!(ids.windows(2).all(|pair| pair[0] < pair[1]));
-    if ids.is_empty() {
-        return Ok(0);
-    }
-    let mut value = Vec::new();
-    let own = match header(txn, tree, key)? {
-        None => Vec::new(),
-        Some(Header::One(id)) => vec![id],
-        Some(Header::List(ids)) => ids,
-        Some(Header::Chunked(count)) => {
-            let mut added = 0;
-            for (chunk, lows) in by_chunk(ids) {
-                let chunk_key = chunk_key(key, chunk);
-                let mut set = container(txn, tree, &chunk_key)?.unwrap_or_else(|| Container::Array(Vec::new()));
-                let new = set.insert(&lows);
-                if new > 0 {
-                    value.clear();
-                    set.encode(&mut value);
-                    txn.put(tree, &chunk_key, &value)?;
-                    added += new as u64;
-                }
-            }
-            if added > 0 {
-                let count = count.checked_add(added).ok_or(corrupt(tree, "posting count"))?;
-                encode_chunked(count, &mut value);
-                txn.put(tree, key, &value)?;
-            }
-            return Ok(added);
-        }
-    };
-    let all = union_sorted(&own, ids);
-    let added = (all.len() - own.len()) as u64;
-    if added > 0 {
-        write_fresh(txn, tree, key, &all)?;
-    }
-    Ok(added)
-}
-
-/// Writes a whole list. It must not have any chunk records yet.
-fn write_fresh(txn: &mut WriteTxn, tree: TreeId, key: &[u8], ids: &[u64]) -> Result<(), PostingError> {
-    let mut list = ListBuilder::default();
-    ids.iter().for_each(|id| list.push(*id));
-    list.finish(key, |key, value| txn.put(tree, key, value))?;
-    Ok(())
+    Ok(ListWriter::default().update(txn, tree, key, &[], ids)?.added)
 }
 
 /// Removes strictly ascending `ids` from the list of `key`. Returns how many were present.
+#[cfg(test)]
 pub fn remove(txn: &mut WriteTxn, tree: TreeId, key: &[u8], ids: &[u64]) -> Result<u64, PostingError> {
-    debug_assert!(ids.windows(2).all(|pair| pair[0] < pair[1]));
-    let mut value = Vec::new();
-    let mut own = match header(txn, tree, key)? {
-        None => return Ok(0),
-        Some(Header::One(id)) => vec![id],
-        Some(Header::List(ids)) => ids,
-        Some(Header::Chunked(count)) => return remove_chunked(txn, tree, key, ids, count),
-    };
-    let before = own.len();
-    own.retain(|id| ids.binary_search(id).is_err());
-    if own.len() == before {
-        return Ok(0);
-    }
-    if own.is_empty() {
-        txn.delete(tree, key)?;
-    } else {
-        encode_list(&own, &mut value);
-        txn.put(tree, key, &value)?;
-    }
-    Ok((before - own.len()) as u64)
-}
-
-fn remove_chunked(txn: &mut WriteTxn, tree: TreeId, key: &[u8], ids: &[u64], count: u64) -> Result<u64, PostingError> {
-    let mut value = Vec::new();
-    let mut removed = 0;
-    for (chunk, lows) in by_chunk(ids) {
-        let chunk_key = chunk_key(key, chunk);
-        let Some(mut set) = container(txn, tree, &chunk_key)? else { continue };
-        let gone = set.remove(&lows);
-        if gone == 0 {
-            continue;
-        }
-        removed += gone as u64;
-        if set.is_empty() {
-            txn.delete(tree, &chunk_key)?;
-        } else {
-            value.clear();
-            set.encode(&mut value);
-            txn.put(tree, &chunk_key, &value)?;
-        }
-    }
-    if removed == 0 {
-        return Ok(0);
-    }
-    let left = count.checked_sub(removed).ok_or(corrupt(tree, "posting count"))?;
-    if left > LIST_MAX as u64 {
-        encode_chunked(left, &mut value);
-        txn.put(tree, key, &value)?;
-        return Ok(removed);
-    }
-    let rest = read_chunks(txn, tree, key, 0)?;
-    if rest.len() != left {
-        return Err(corrupt(tree, "posting count"));
-    }
-    for chunk in rest.chunks() {
-        txn.delete(tree, &chunk_key(key, chunk))?;
-    }
-    if rest.is_empty() {
-        txn.delete(tree, key)?;
-    } else {
-        encode_list(&rest.iter_from(0).collect::<Vec<_>>(), &mut value);
-        txn.put(tree, key, &value)?;
-    }
-    Ok(removed)
+    Ok(ListWriter::default().update(txn, tree, key, ids, &[])?.removed)
 }
 
 /// A summary of a posting list, taken from its header.
@@ -228,23 +64,6 @@ pub fn count(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<u64, Po
         Some(Some(count)) => Ok(count),
         Some(None) => Err(corrupt(tree, "malformed posting header")),
     }
-}
-
-fn read_chunks(records: &impl Records, tree: TreeId, key: &[u8], from: u64) -> Result<IdSet, PostingError> {
-    let mut chunks = Vec::new();
-    let mut cursor = records.records(tree);
-    let mut valid = cursor.seek(&chunk_key(key, chunk_of(from)))?;
-    while valid {
-        let Some(suffix) = cursor.key().strip_prefix(key) else { break };
-        if suffix.len() != CHUNK_SUFFIX || !suffix.starts_with(&CHUNK_MARK) {
-            break;
-        }
-        let Some(chunk) = chunk_number(cursor.key()) else { break };
-        let set = Container::decode(cursor.value()).map_err(|error| bad_container(tree, error))?;
-        chunks.push((chunk, set));
-        valid = cursor.next()?;
-    }
-    Ok(IdSet::from_chunks(chunks))
 }
 
 /// Returns the ids of `key`, skipping chunks that end before `from`.
@@ -511,12 +330,6 @@ pub fn visit_record(
         None => return Err(corrupt(tree, "malformed posting header")),
     }
     Ok(())
-}
-
-impl From<PostingError> for Stop {
-    fn from(error: PostingError) -> Stop {
-        Stop::Failed(error.into())
-    }
 }
 
 /// Returns the key of the first list in `range` that is not below `from`.

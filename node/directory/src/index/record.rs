@@ -112,10 +112,16 @@ pub fn record_key(kind: Kind, value: &[u8]) -> Vec<u8> {
 
 pub(super) fn chunk_key(key: &[u8], chunk: u64) -> Vec<u8> {
     let mut out = Vec::with_capacity(key.len() + CHUNK_SUFFIX);
+    write_chunk_key(key, chunk, &mut out);
+    out
+}
+
+/// Replaces the contents of `out` with the key of one chunk of the list of `key`.
+pub(super) fn write_chunk_key(key: &[u8], chunk: u64, out: &mut Vec<u8>) {
+    out.clear();
     out.extend_from_slice(key);
     out.extend_from_slice(&CHUNK_MARK);
     out.extend_from_slice(&chunk.to_be_bytes()[8 - CHUNK_NUMBER..]);
-    out
 }
 
 /// Returns the chunk number in a chunk key, or `None` for a header key. This is unambiguous,
