@@ -51,6 +51,11 @@ impl Inner {
         }
     }
 
+    /// Returns the number of proposals that wait on this node, including those of other nodes.
+    pub fn pending_proposals(&self) -> usize {
+        self.options.max_pending_proposals - self.proposals.available_permits()
+    }
+
     /// Waits until this node is a running member. The error explains why it is not.
     pub async fn wait_running(&self, until: Instant) -> Result<Arc<Running>, String> {
         let mut phases = self.phase.subscribe();

@@ -11,8 +11,8 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use wire::proposed::Outcome;
 
+use super::batches::Batches;
 use super::propose::LEADER_POLL_INTERVAL;
-use super::proposer::next_batch;
 use crate::codec::{log_id_from_wire, need};
 use crate::rpc::envelope::certainly_unsent;
 use crate::state::inner::Inner;
@@ -29,10 +29,13 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, waiting: mpsc::R
     inner.spawn(serve(Arc::downgrade(inner), Arc::downgrade(running), waiting));
 }
 
-async fn serve(inner: Weak<Inner>, running: Weak<Running>, mut waiting: mpsc::Receiver<Proposal>) {
+async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: mpsc::Receiver<Proposal>) {
+    let mut batches = Batches::new(waiting);
     let calls = Arc::new(Semaphore::new(MAX_CALLS_IN_FLIGHT));
     while let Ok(call) = calls.clone().acquire_owned().await {
-        let Some(batch) = next_batch(&mut waiting).await else { return };
+        let Some(batch) = batches.next(|| inner.upgrade().map_or(0, |inner| inner.pending_proposals())).await else {
+            return;
+        };
         let (Some(inner), Some(running)) = (inner.upgrade(), running.upgrade()) else { return };
         let sending = inner.clone();
         inner.spawn(async move {

@@ -7,15 +7,11 @@ use futures_util::StreamExt;
 use openraft::errors::ClientWriteError;
 use tokio::sync::mpsc;
 
+use super::batches::Batches;
 use crate::state::inner::Inner;
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
 use crate::types::position;
-
-/// The maximum number of commands in a batch.
-const MAX_BATCH: usize = 512;
-/// Limits the payload of a batch, so that a few large commands do not delay many small ones.
-const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// Creates a queue that can hold every admitted proposal.
 pub(crate) fn queue(max_pending: usize) -> (mpsc::Sender<Proposal>, mpsc::Receiver<Proposal>) {
@@ -26,31 +22,9 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, waiting: mpsc::R
     inner.spawn(serve(Arc::downgrade(inner), Arc::downgrade(running), waiting));
 }
 
-/// Waits for a proposal and batches it with those already queued. Returns `None` once the queue is
-/// closed.
-pub(super) async fn next_batch(waiting: &mut mpsc::Receiver<Proposal>) -> Option<Vec<Proposal>> {
-    loop {
-        let first = waiting.recv().await?;
-        let mut bytes = first.payload.len();
-        let mut batch = vec![first];
-        while batch.len() < MAX_BATCH
-            && bytes < MAX_BATCH_BYTES
-            && let Ok(next) = waiting.try_recv()
-        {
-            bytes += next.payload.len();
-            batch.push(next);
-        }
-        // A caller that timed out was told that the outcome is unknown, so its command may be
-        // dropped.
-        batch.retain(|proposal| !proposal.answer.is_closed());
-        if !batch.is_empty() {
-            return Some(batch);
-        }
-    }
-}
-
-async fn serve(inner: Weak<Inner>, running: Weak<Running>, mut waiting: mpsc::Receiver<Proposal>) {
-    while let Some(batch) = next_batch(&mut waiting).await {
+async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: mpsc::Receiver<Proposal>) {
+    let mut batches = Batches::new(waiting);
+    while let Some(batch) = batches.next(|| inner.upgrade().map_or(0, |inner| inner.pending_proposals())).await {
         let (Some(inner), Some(running)) = (inner.upgrade(), running.upgrade()) else { return };
         submit(&inner, &running, batch).await;
     }

@@ -6,4 +6,5 @@ mod leadership;
 mod members;
 #[path = "../support/mod.rs"]
 mod support;
+mod syncs;
 mod throughput;
