@@ -46,7 +46,12 @@ impl Reads {
 
     /// Returns the cluster's configured read level.
     pub fn level(&self) -> ReadLevel {
-        self.directory.view().settings().in_force().read_level
+        self.inspect(|view| view.settings().in_force().read_level)
+    }
+
+    /// Calls `look` with the latest local view, which is cheaper than [`Reads::latest`].
+    pub fn inspect<R>(&self, look: impl FnOnce(&ReadView) -> R) -> R {
+        self.directory.inspect(look)
     }
 
     /// Returns how far most voters' clocks are ahead of this node's, in microseconds. Returns 0 if
@@ -58,6 +63,9 @@ impl Reads {
     /// Returns a view that satisfies `level` for a request that has already arrived. The view
     /// includes the log index `at_least`, which is the connection's last acknowledged write.
     pub async fn read(&self, level: ReadLevel, at_least: u64) -> Result<Read, BarrierError> {
+        if let Some(read) = self.try_read(level, at_least) {
+            return Ok(read);
+        }
         // The local state may predate a bulk load that is already visible on other nodes.
         if self.cluster.is_incomplete() {
             return Err(BarrierError::Incomplete);
@@ -82,6 +90,26 @@ impl Reads {
         }
         self.cluster.wait_applied(at_least, Instant::now() + limits::STRICT_BARRIER).await?;
         Ok(Read { view: self.directory.view(), confirmed })
+    }
+
+    /// Works like [`Reads::read`] if the answer is in memory, and otherwise returns `None`. See
+    /// [`Cluster::try_read`] for when a confirmed view is.
+    pub fn try_read(&self, level: ReadLevel, at_least: u64) -> Option<Read> {
+        if self.cluster.is_incomplete() {
+            return None;
+        }
+        let confirmed = level != ReadLevel::Local;
+        let view = if confirmed {
+            self.cluster.try_read(|| self.indexed_view()).filter(|_| !self.differs())?
+        } else {
+            self.cluster.staleness().is_none().then(|| self.directory.view())?
+        };
+        (view.applied_index() >= at_least).then_some(Read { view, confirmed })
+    }
+
+    fn indexed_view(&self) -> (u64, ReadView) {
+        let view = self.directory.view();
+        (view.applied_index(), view)
     }
 
     /// Returns a confirmed view. Waits for an election, but not for a lost quorum.
@@ -164,11 +192,7 @@ impl Reads {
     /// Returns a view with every write that was acknowledged, or seen by a confirmed read, before
     /// this call.
     async fn newest(&self, timeout: Duration) -> Result<ReadView, BarrierError> {
-        let take = || {
-            let view = self.directory.view();
-            (view.applied_index(), view)
-        };
-        self.cluster.read(Instant::now() + timeout, take).await
+        self.cluster.read(Instant::now() + timeout, || self.indexed_view()).await
     }
 
     /// Returns a view that a quorum has confirmed, or else the time at which the quorum was lost.

@@ -116,9 +116,21 @@ impl Cluster {
     /// Performs a linearizable read. The returned version contains everything that any node
     /// acknowledged, or returned from this method, before the call.
     ///
-    /// `take` must return the applied index and the current version. It may be called twice.
+    /// `take` must return the applied index and the current version. It may be called several
+    /// times.
     pub async fn read<V>(&self, deadline: Instant, take: impl Fn() -> (u64, V)) -> Result<V, BarrierError> {
-        self.inner.read(deadline, take).await
+        match self.try_read(&take) {
+            Some(version) => Ok(version),
+            None => self.inner.read(deadline, take).await,
+        }
+    }
+
+    /// Works like [`Cluster::read`] if that needs no waiting, and otherwise returns `None`.
+    ///
+    /// This usually succeeds on a sole voter and on a leader with a lease, once a call of
+    /// [`Cluster::read`] has confirmed them. It involves no other thread and no timer.
+    pub fn try_read<V>(&self, take: impl FnOnce() -> (u64, V)) -> Option<V> {
+        self.inner.tenure.get()?.read(&*self.inner.clock, take)
     }
 
     /// Returns whether this node is fetching missing data. See [`Machine::is_incomplete`].
@@ -249,7 +261,7 @@ impl Cluster {
     /// Transfers leadership if this node leads, then stops. All acknowledged writes are durable.
     pub async fn shutdown(&self) {
         self.hand_over().await;
-        let before = self.inner.phase.send_replace(Phase::Stopped);
+        let before = self.inner.end(Phase::Stopped);
         for task in self.inner.tasks.lock().drain(..) {
             task.abort();
         }

@@ -1,7 +1,7 @@
 //! Validates the options, opens the data directory, and starts openraft and the background tasks.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
 
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::Mutex;
@@ -31,7 +31,7 @@ use crate::state::clocks::Clocks;
 use crate::state::inner::{Inner, Phase};
 use crate::state::lease::Lease;
 use crate::state::running::Running;
-use crate::state::shown::Shown;
+use crate::state::tenure::Tenure;
 use crate::tasks::{catch_up, checkpoint, clocks, fitness};
 use crate::write::{forward, proposer};
 
@@ -121,6 +121,7 @@ pub(super) async fn start(
         identity: Mutex::new(identity),
         process: seed(&*randomness),
         phase: watch::Sender::new(Phase::Joining("starting".into())),
+        tenure: OnceLock::new(),
         proposals: Semaphore::new(options.max_pending_proposals),
         tasks: Mutex::default(),
         options,
@@ -146,7 +147,7 @@ async fn become_member(inner: &Arc<Inner>) {
     };
     if let Err(error) = result {
         tracing::error!(%error, "this node cannot become a member");
-        inner.phase.send_replace(Phase::Failed(error.to_string()));
+        inner.end(Phase::Failed(error.to_string()));
     }
 }
 
@@ -205,6 +206,8 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     let (proposer, proposals) = proposer::queue(inner.options.max_pending_proposals);
     let (forwarder, forwarded) = proposer::queue(inner.options.max_pending_proposals);
     let (roll_calls, wanted_roll_calls) = mpsc::channel(1);
+    let lease = Lease::new(inner.options.leader_lease, Duration::from_millis(inner.options.election_ms.1));
+    let tenure = inner.tenure.get_or_init(|| Arc::new(Tenure::new(lease, log.epoch().clone()))).clone();
     let running = Arc::new(Running {
         id: member.node_id,
         cluster_id: member.cluster_id,
@@ -221,8 +224,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         changes: tokio::sync::Mutex::new(()),
         last_stamp_us: AtomicU64::new(0),
         clocks: Clocks::new(inner.clock.clone()),
-        lease: Lease::new(inner.options.leader_lease, Duration::from_millis(inner.options.election_ms.1)),
-        shown: Shown::default(),
+        tenure,
         freshness,
         reported_membership: Mutex::default(),
         met_stranger: AtomicBool::new(false),

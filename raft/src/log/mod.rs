@@ -2,9 +2,10 @@
 //!
 //! Start with `store`, the handle, which `storage` adapts to openraft. `writer` and `reader` do
 //! the I/O, and meet in `shared` and its `tail` cache. `backend` is the interface of the on-disk
-//! layouts in `segmented` and `sled`.
+//! layouts in `segmented` and `sled`. `epoch` tells reads when leadership may have changed.
 
 pub(crate) mod backend;
+mod epoch;
 #[cfg(test)]
 mod log_test;
 mod reader;
@@ -19,4 +20,5 @@ mod tail;
 mod writer;
 
 pub(crate) use backend::{LogError, LogIdentity, LogMeta, Record};
+pub(crate) use epoch::Epoch;
 pub(crate) use store::{LogStore, StoreOptions};

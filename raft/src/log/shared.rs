@@ -4,6 +4,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::backend::Backend;
+use super::epoch::Epoch;
 use super::tail::Tail;
 use crate::options::FatalHandler;
 use crate::types::{LogId, Vote};
@@ -26,6 +27,7 @@ pub(super) struct Shared {
     pub state: Mutex<State>,
     pub durable: watch::Sender<Option<u64>>,
     pub fatal: FatalHandler,
+    pub epoch: Epoch,
 }
 
 impl Shared {

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 
 use bytes::Bytes;
+use openraft::EntryPayload;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::backend::{LogError, LogIdentity, LogMeta, Opened, Record, SyncScope};
+use super::epoch::Epoch;
 use super::segmented::SegmentedLog;
 use super::shared::{Shared, State};
 use super::sled::{SledLog, SledMeta};
@@ -110,6 +112,7 @@ impl LogStore {
             state: Mutex::new(state),
             durable: watch::Sender::new(last.map(|l| l.index)),
             fatal: options.fatal,
+            epoch: Epoch::default(),
         });
         let writer = Writer { meta, last, failed: None };
         let mode = if options.inline {
@@ -158,8 +161,10 @@ impl LogStore {
             let mut state = self.shared.state.lock();
             for entry in entries {
                 let record = Record { log_id: entry.log_id, bytes: encode_entry(&entry) };
-                if let openraft::EntryPayload::Normal(command) = &entry.payload {
-                    state.newest_time_us = state.newest_time_us.max(command.time_us);
+                match &entry.payload {
+                    EntryPayload::Normal(command) => state.newest_time_us = state.newest_time_us.max(command.time_us),
+                    EntryPayload::Membership(_) => self.shared.epoch.advance(),
+                    EntryPayload::Blank => {}
                 }
                 if state.last.is_none() {
                     state.start = entry.log_id.index;
@@ -173,6 +178,7 @@ impl LogStore {
     }
 
     pub(super) async fn store_vote(&self, vote: Vote) -> io::Result<()> {
+        self.shared.epoch.advance();
         self.submit_and_wait(|done| Job::Vote { vote, done }).await?;
         self.shared.state.lock().vote = Some(vote);
         Ok(())
@@ -190,6 +196,7 @@ impl LogStore {
             if state.last.is_none_or(|end| end.index < from) {
                 return Ok(());
             }
+            self.shared.epoch.advance();
             state.last = last;
             state.tail.truncate_from(from);
         }
@@ -209,6 +216,10 @@ impl LogStore {
     /// Returns the last durable vote. This node has sent no reply under a later one.
     pub fn vote(&self) -> Option<Vote> {
         self.shared.state.lock().vote
+    }
+
+    pub fn epoch(&self) -> &Epoch {
+        &self.shared.epoch
     }
 
     pub(super) fn committed(&self) -> Option<LogId> {

@@ -142,6 +142,6 @@ impl Inner {
 
     pub(super) fn fail(&self, why: String) {
         tracing::error!("{why}");
-        self.phase.send_replace(Phase::Failed(why));
+        self.end(Phase::Failed(why));
     }
 }

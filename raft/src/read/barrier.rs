@@ -95,10 +95,13 @@ impl Inner {
         voter: Option<(u64, Vote)>,
         shows: u64,
     ) -> Result<ReadPoint, BarrierError> {
-        let acknowledged = self.confirm_leadership(running, voter).await?;
+        let epoch = running.log.epoch().get();
+        let (acknowledged, seat) = self.confirm_leadership(running, voter).await?;
         let term = acknowledged.leader_id.term;
         let newest = shows.max(running.apply.applied.applied().unwrap_or_default());
-        Ok(ReadPoint { index: running.shown.read_point(term, acknowledged.index, newest), term: Some(term) })
+        let index = running.tenure.shown.read_point(term, acknowledged.index, newest);
+        running.tenure.confirmed(epoch, term, seat);
+        Ok(ReadPoint { index, term: Some(term) })
     }
 
     /// Obtains the read point from the leader, which may be this node. `shows` is the highest
@@ -201,7 +204,7 @@ impl Running {
         let leads =
             self.log.vote().is_some_and(|vote| vote.leader_id.term == term && vote.leader_id.node_id == self.id);
         if leads {
-            self.shown.read_point(term, point.index, index);
+            self.tenure.shown.read_point(term, point.index, index);
         }
         leads
     }

@@ -13,6 +13,7 @@ use crate::codec::vote_from_wire;
 use crate::error::BarrierError;
 use crate::state::inner::Inner;
 use crate::state::running::Running;
+use crate::state::tenure::Seat;
 use crate::types::{LogId, TC, Vote};
 
 /// The delay before each voter beyond a quorum is asked. It bounds the latency that a voter that
@@ -22,7 +23,7 @@ const HEDGE_DELAY: Duration = Duration::from_millis(10);
 /// The result of checking this node's state against the reported votes.
 enum Standing {
     /// This node leads, and no acknowledged write is newer than this entry.
-    Leads(LogId),
+    Leads(LogId, Seat),
     /// This node believes that it leads, but no quorum has confirmed that.
     Unconfirmed,
     /// This node knows that it does not lead.
@@ -48,20 +49,25 @@ impl Standing {
         let is_for_me = |id: &u64, votes: &[(u64, Vote)]| {
             *id == me || votes.iter().any(|(voter, vote)| voter == id && vote.leader_id == ours.leader_id)
         };
-        let mut configs = state.membership_state.effective().membership().get_joint_config().iter();
+        let configs = state.membership_state.effective().membership().get_joint_config();
+        let seat = match configs.iter().all(|voters| voters.contains(&me)) {
+            true if configs.iter().all(|voters| voters.len() == 1) => Seat::Sole,
+            true => Seat::Voter,
+            false => Seat::Leaving,
+        };
         let is_quorum = match votes {
             Some(votes) => {
-                configs.all(|voters| voters.iter().filter(|id| is_for_me(id, votes)).count() * 2 > voters.len())
+                configs.iter().all(|voters| voters.iter().filter(|id| is_for_me(id, votes)).count() * 2 > voters.len())
             }
             // openraft makes a removed leader transfer leadership without telling this crate, so
             // the lease only counts for a voter.
-            None => configs.all(|voters| voters.contains(&me)),
+            None => seat != Seat::Leaving,
         };
         match state.local_committed() {
             _ if !is_quorum => Standing::Unconfirmed,
-            Some(committed) if committed.leader_id == ours.leader_id => Standing::Leads(*committed),
+            Some(committed) if committed.leader_id == ours.leader_id => Standing::Leads(*committed, seat),
             // Everything that earlier leaders committed precedes this leader's first entry.
-            _ => Standing::Leads(*newest),
+            _ => Standing::Leads(*newest, seat),
         }
     }
 }
@@ -82,10 +88,10 @@ impl Inner {
         &self,
         running: &Running,
         voter: Option<(u64, Vote)>,
-    ) -> Result<LogId, BarrierError> {
+    ) -> Result<(LogId, Seat), BarrierError> {
         let now_us = self.clock.monotonic_us();
-        let mut holds = running.lease.holds(now_us);
-        let lease = running.lease.ask(now_us);
+        let mut holds = running.tenure.lease.holds(now_us);
+        let lease = running.tenure.lease.ask(now_us);
         let mut votes: Vec<(u64, Vote)> = voter.into_iter().collect();
         // A vote that came with the request has no age, so it cannot extend the lease.
         let mut heard_ago = votes.is_empty().then_some(Duration::ZERO);
@@ -95,11 +101,11 @@ impl Inner {
             // is a quorum by itself.
             if holds || all_asked || !votes.is_empty() {
                 match running.standing((!holds).then(|| votes.clone())).await? {
-                    Standing::Leads(entry) => {
+                    Standing::Leads(entry, seat) => {
                         if let Some(heard_ago) = heard_ago.filter(|_| !holds) {
-                            running.lease.confirmed(&lease, heard_ago);
+                            running.tenure.lease.confirmed(&lease, heard_ago);
                         }
-                        return Ok(entry);
+                        return Ok((entry, seat));
                     }
                     Standing::Follows => {
                         return Err(BarrierError::NoLeader { why: "this node is not the leader".into() });

@@ -1,6 +1,6 @@
 //! State shared by all clones of a [`crate::Cluster`].
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bindery_proto::raft::peer_client::PeerClient;
 use parking_lot::Mutex;
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use super::running::Running;
+use super::tenure::Tenure;
 use crate::clock::{Clock, Randomness};
 use crate::codec::MAX_MESSAGE_BYTES;
 use crate::data_dir::identity::IdentityStore;
@@ -38,6 +39,8 @@ pub(crate) struct Inner {
     /// directory.
     pub process: u64,
     pub phase: watch::Sender<Phase>,
+    /// That of [`Running`], which reads can reach here without a lock.
+    pub tenure: OnceLock<Arc<Tenure>>,
     /// Bounds the proposals waiting on this node.
     pub proposals: Semaphore,
     pub tasks: Mutex<Vec<AbortHandle>>,
@@ -51,6 +54,14 @@ impl Inner {
         }
     }
 
+    /// Enters a final phase, and returns the previous one.
+    pub fn end(&self, phase: Phase) -> Phase {
+        if let Some(tenure) = self.tenure.get() {
+            tenure.end();
+        }
+        self.phase.send_replace(phase)
+    }
+
     /// Returns the number of proposals that wait on this node, including those of other nodes.
     pub fn pending_proposals(&self) -> usize {
         self.options.max_pending_proposals - self.proposals.available_permits()
@@ -58,6 +69,9 @@ impl Inner {
 
     /// Waits until this node is a running member. The error explains why it is not.
     pub async fn wait_running(&self, until: Instant) -> Result<Arc<Running>, String> {
+        if let Some(running) = self.running() {
+            return Ok(running);
+        }
         let mut phases = self.phase.subscribe();
         let settled = phases.wait_for(|phase| !matches!(phase, Phase::Joining(_)));
         let phase = match tokio::time::timeout_at(until, settled).await {

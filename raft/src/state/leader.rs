@@ -42,7 +42,7 @@ impl Inner {
     /// Asks openraft for a best-effort leadership transfer to `target`. Fails only if this node is
     /// stopping.
     pub async fn hand_to(&self, running: &Running, target: u64) -> Result<(), String> {
-        running.lease.give_up(self.clock.monotonic_us());
+        running.tenure.lease.give_up(self.clock.monotonic_us());
         running.raft.trigger().transfer_leader(target).await.map_err(|fatal| fatal.to_string())
     }
 }

@@ -16,6 +16,8 @@
 use parking_lot::Mutex;
 use tokio::time::Duration;
 
+use crate::clock::Clock;
+
 #[derive(Default)]
 struct State {
     /// The expiry time, on [`crate::Clock::monotonic_us`].
@@ -48,6 +50,11 @@ impl Lease {
     /// Returns whether the lease is valid, so that no other node can be leader.
     pub fn holds(&self, now_us: u64) -> bool {
         self.enabled && now_us < self.state.lock().until_us
+    }
+
+    /// Works like [`Lease::holds`], but reads the clock only if leases are enabled.
+    pub fn holds_now(&self, clock: &dyn Clock) -> bool {
+        self.enabled && self.holds(clock.monotonic_us())
     }
 
     /// Starts a confirmation. Must be called before the voters are asked.

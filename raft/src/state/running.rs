@@ -10,9 +10,8 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 
 use super::clocks::Clocks;
-use super::lease::Lease;
 use super::requests::{Proposal, Waiter};
-use super::shown::Shown;
+use super::tenure::Tenure;
 use crate::blocking::BlockingCalls;
 use crate::clock::{Clock, Randomness, random_16};
 use crate::core::apply::ApplyState;
@@ -47,8 +46,7 @@ pub(crate) struct Running {
     pub changes: Mutex<()>,
     pub last_stamp_us: AtomicU64,
     pub clocks: Clocks,
-    pub lease: Lease,
-    pub shown: Shown,
+    pub tenure: Arc<Tenure>,
     pub freshness: Arc<Freshness>,
     /// The newest membership that the last survey found. This node's log may not have it yet.
     pub reported_membership: parking_lot::Mutex<StoredMembership>,

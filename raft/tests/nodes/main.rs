@@ -4,6 +4,7 @@
 mod cluster;
 mod leadership;
 mod members;
+mod reads;
 #[path = "../support/mod.rs"]
 mod support;
 mod syncs;

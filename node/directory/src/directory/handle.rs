@@ -136,6 +136,12 @@ impl Directory {
         self.0.current.load().view.clone()
     }
 
+    /// Calls `look` with the newest version. This is cheaper than [`Directory::view`], because it
+    /// writes to no memory that threads share. `look` should be brief.
+    pub fn inspect<R>(&self, look: impl FnOnce(&ReadView) -> R) -> R {
+        look(&self.0.current.load().view)
+    }
+
     /// Applies log entries in order and returns an encoded [`Reply`](crate::command::Reply) for
     /// each. Blank entries and memberships get empty replies.
     ///
