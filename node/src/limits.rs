@@ -8,9 +8,32 @@ pub const MESSAGE_BYTES_ANONYMOUS: usize = 256 << 10;
 /// value.
 pub const MESSAGE_BYTES_BOUND: usize = 16 << 20;
 
-/// The largest search request. The request stays in memory until the client has read all results,
-/// which may take a long time. A filter with 5,000 names fits.
+/// The largest search that needs no reservation. The request stays in memory until the client has
+/// read all results, which may take a long time. A filter with 5,000 names fits.
 pub const SEARCH_BYTES: usize = 256 << 10;
+/// The largest search of a bound client, as in slapd, and the terms that this holds if they have
+/// ten bytes each. See `ldap::long_search`.
+pub const LONG_SEARCH_BYTES: usize = 4 << 20;
+pub const LONG_SEARCH_TERMS: usize = LONG_SEARCH_BYTES / 10;
+/// A long search waits this long for the one before it.
+pub const LONG_SEARCH_WAIT: Duration = Duration::from_secs(30);
+/// The nesting of an assertion. A write carries it as text, which every release must read alike.
+pub const ASSERTION_DEPTH: usize = bindery_model::filter::MAX_DEPTH - 1;
+/// The stack of a thread that serves clients. Filters of the greatest depth need about 500 KiB,
+/// and several times that without optimisation. Untouched pages take no memory.
+pub const STACK_BYTES: usize = 8 << 20;
+/// The sorted searches that keep their keys between two pages. Others scan again for each page.
+pub const PARKED_SORTERS: usize = 64;
+/// A transaction is given up after this long, because other clients may need its memory.
+pub const TRANSACTION_AGE: Duration = Duration::from_secs(5 * 60);
+/// The text of the session tracking controls of a request, which the history records.
+pub const SESSION_BYTES: usize = 512;
+/// The longest message of a SASL client. It holds two names and a password.
+pub const SASL_BYTES: usize = 4 << 10;
+/// The concurrent binds to other servers, each of which takes a file descriptor.
+pub const PASS_THROUGH_BINDS: usize = 32;
+/// The time for one such bind. Clients often give up after ten seconds, so two servers get a try.
+pub const PASS_THROUGH_TIMEOUT: Duration = Duration::from_secs(4);
 /// The maximum number of values in one add or modify. Each value has an overhead of about 30
 /// bytes, in every copy and on every node, and one message could hold eight million empty values.
 pub const VALUES_PER_REQUEST: usize = 400_000;

@@ -21,7 +21,7 @@ use crate::ldap::{self, Server, ServerParts};
 use crate::limits;
 use crate::observe::activity::{self, Activity};
 use crate::observe::{http, metrics};
-use crate::password::Passwords;
+use crate::password::{Lender, Passwords};
 use crate::replica::fetch::Fetcher;
 use crate::replica::machine::DirectoryMachine;
 use crate::replica::options::{directory_options, raft_options};
@@ -93,6 +93,7 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     let raft = sealed_raft_options(&config)?;
     clean_up(&config)?;
     let certificates = Certificates::open(&config)?;
+    let pass_through = config.pass_through.clone().map(ldap::PassThrough::open).transpose()?;
     let network = NodeNetwork::new(Protection::choose(&config, certificates.cluster.clone()), config.peers.clone());
     let descriptors = descriptors::raise();
     tokio::spawn(crate::host::process::report_overruns(config.memory_bytes));
@@ -123,7 +124,8 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
         _ = &mut signalled => return stopped_early(&fetcher),
     };
     network.learn_members_from(cluster.clone());
-    let passwords = Passwords::new(config.budget.password_hash_slots as usize, randomness.clone());
+    let lender = Lender { directory: directory.clone(), bytes_max: config.budget.loan_bytes() };
+    let passwords = Passwords::new(config.budget.password_hash_slots as usize, Some(lender), randomness.clone());
     let reads = Reads::new(cluster.clone(), directory.clone());
     let writes = Writes::new(cluster.clone(), &config.name, &*randomness);
     let activity = Arc::new(Activity::default());
@@ -155,6 +157,9 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
         connections,
         large_messages_bytes: config.budget.large_messages_bytes(),
         unsent_bytes: config.budget.unsent_bytes(),
+        held_bytes: config.budget.held_bytes(),
+        long_search_bytes: config.budget.loan_bytes(),
+        pass_through,
         tls: certificates.ldap.clone(),
         insecure: config.ldap_insecure,
         clock: clock.clone(),

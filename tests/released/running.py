@@ -130,6 +130,13 @@ def metrics(text: str) -> Iterator[str]:
             yield from (f"{name} {label}={value}", f"{name} {label}=*")
 
 
+# The first release had these two OIDs swapped. Correcting a wrong result keeps the promise.
+CORRECTED = {
+    f"attributeTypes 1.3.6.1.4.1.4754.1.99.{wrong} {name}": f"attributeTypes 1.3.6.1.4.1.4754.1.99.{right} {name}"
+    for name, wrong, right in [("pwdUseCheckModule", 2, 3), ("pwdCheckModuleArg", 3, 2)]
+}
+
+
 def root_dse(node: Node) -> Iterator[str]:
     for name, value in re.findall(r"^(\w+): (.*)", node.search("", "-s", "base", "*", "+"), re.M):
         yield from (f"has {name}", f"{name} {value}")
@@ -169,7 +176,7 @@ def interfaces(bench: Bench) -> None:
     ask("status")
     ask("status", "--local")
     ask("healthcheck", status=None)
-    includes("root DSE and schema", root_dse(node), promised("root_dse"))
+    includes("root DSE and schema", root_dse(node), (CORRECTED.get(line, line) for line in promised("root_dse")))
     exit_statuses(node)
     change_members(bench, ask)
     includes("metrics", metrics("".join(one.get("/metrics")[1] for one in nodes)), promised("metrics"))

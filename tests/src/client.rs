@@ -36,7 +36,7 @@ pub struct Outcome {
     pub code: u32,
     pub matched_dn: String,
     pub diagnostic: String,
-    /// Value of an extended response.
+    /// The value of an extended response, or the SASL message of a bind response.
     pub value: Option<Vec<u8>>,
     /// The OIDs and values of the response controls.
     pub controls: Vec<(String, Vec<u8>)>,
@@ -47,6 +47,13 @@ impl Outcome {
     #[track_caller]
     pub fn ok(self) -> Self {
         self.is(0)
+    }
+
+    /// Returns the value of a response control. Panics if there is none.
+    #[track_caller]
+    pub fn control(&self, oid: &str) -> &[u8] {
+        let found = self.controls.iter().find(|(own, _)| own == oid);
+        &found.unwrap_or_else(|| panic!("{oid} is missing in {self:?}")).1
     }
 
     /// Panics unless the result code is `code`.
@@ -92,6 +99,8 @@ impl Entry {
 pub struct Found {
     /// Entries in the order received.
     pub entries: Vec<Entry>,
+    /// The OIDs and values of the controls of all entries.
+    pub entry_controls: Vec<(String, Vec<u8>)>,
     /// Continuation references.
     pub references: Vec<String>,
     pub outcome: Outcome,
@@ -147,6 +156,11 @@ pub fn search(base: &str, filter: &str) -> Search {
 }
 
 impl Search {
+    /// Replaces the filter with one that is too large to be parsed from text.
+    pub fn filter(self, filter: TextFilter) -> Self {
+        Search { filter, ..self }
+    }
+
     pub fn scope(mut self, scope: Scope) -> Self {
         self.scope = scope;
         self
@@ -199,6 +213,32 @@ impl Search {
     }
 }
 
+/// A request control.
+#[derive(Debug, Clone)]
+pub struct Asked {
+    pub oid: &'static str,
+    pub critical: bool,
+    pub value: Option<Vec<u8>>,
+}
+
+impl Asked {
+    /// Returns a critical control without a value.
+    pub fn flag(oid: &'static str) -> Asked {
+        Asked { oid, critical: true, value: None }
+    }
+
+    /// Returns a critical control whose value `write` appends.
+    pub fn new(oid: &'static str, write: impl FnOnce(&mut Vec<u8>)) -> Asked {
+        let mut value = Vec::new();
+        write(&mut value);
+        Asked { oid, critical: true, value: Some(value) }
+    }
+
+    fn control(&self) -> Control<'_> {
+        Control { oid: self.oid.as_bytes(), critical: self.critical, value: self.value.as_deref() }
+    }
+}
+
 /// An LDAP connection.
 pub struct Client {
     stream: TcpStream,
@@ -206,8 +246,8 @@ pub struct Client {
     tls: Option<ClientConnection>,
     input: Vec<u8>,
     next_id: i32,
-    /// The OID of a valueless control that is attached to every request.
-    asks: Option<&'static str>,
+    /// The controls that are attached to every request.
+    asks: Vec<Asked>,
 }
 
 impl Client {
@@ -216,12 +256,20 @@ impl Client {
         let stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         stream.set_nodelay(true)?;
-        Ok(Client { stream, tls: None, input: Vec::new(), next_id: 1, asks: None })
+        Ok(Client { stream, tls: None, input: Vec::new(), next_id: 1, asks: Vec::new() })
     }
 
     /// Attaches the valueless control `oid` to every request.
     pub fn asking(self, oid: &'static str) -> Client {
-        Client { asks: Some(oid), ..self }
+        Client { asks: vec![Asked { oid, critical: false, value: None }], ..self }
+    }
+
+    /// Attaches `controls` to the requests that `work` sends.
+    pub fn with<T>(&mut self, controls: &[Asked], work: impl FnOnce(&mut Client) -> io::Result<T>) -> T {
+        let before = std::mem::replace(&mut self.asks, controls.to_vec());
+        let result = work(self);
+        self.asks = before;
+        result.expect("the node answers")
     }
 
     /// Connects and binds.
@@ -290,7 +338,7 @@ impl Client {
         let id = self.next_id;
         self.next_id += 1;
         let mut bytes = Vec::new();
-        let controls: Vec<Control<'_>> = controls.iter().copied().chain(self.asks.map(Control::new)).collect();
+        let controls: Vec<Control<'_>> = controls.iter().copied().chain(self.asks.iter().map(Asked::control)).collect();
         write_request(&mut bytes, id, request, &controls);
         self.send_raw(&bytes)?;
         Ok(id)
@@ -325,9 +373,7 @@ impl Client {
         }
         let outcome = outcome_of(&message.response);
         let outcome = outcome.ok_or_else(|| io::Error::other(format!("not a final response: {message:?}")))?;
-        let text = |oid: &[u8]| String::from_utf8_lossy(oid).into_owned();
-        let controls = message.controls.iter().map(|own| (text(own.oid), own.value.unwrap_or_default().to_vec()));
-        Ok(Outcome { controls: controls.collect(), ..outcome })
+        Ok(Outcome { controls: controls_of(&message), ..outcome })
     }
 
     /// Sends a request and waits for its result.
@@ -340,6 +386,12 @@ impl Client {
     pub fn bind(&mut self, dn: &str, password: &str) -> io::Result<Outcome> {
         let id = self.send_bind(dn, password)?;
         self.receive_outcome(id)
+    }
+
+    /// Takes one step of a SASL bind.
+    pub fn sasl(&mut self, mechanism: &str, message: &[u8]) -> io::Result<Outcome> {
+        let authentication = Authentication::Sasl { mechanism: mechanism.as_bytes(), credentials: Some(message) };
+        self.operate(&Request::Bind(BindRequest { version: 3, name: b"", authentication }), &[])
     }
 
     pub fn send_bind(&mut self, dn: &str, password: &str) -> io::Result<i32> {
@@ -462,7 +514,7 @@ impl Client {
 
     /// Collects the results of search `id`.
     pub fn receive_found(&mut self, id: i32) -> io::Result<Found> {
-        let (mut entries, mut references) = (Vec::new(), Vec::new());
+        let (mut entries, mut entry_controls, mut references) = (Vec::new(), Vec::new(), Vec::new());
         loop {
             let bytes = self.receive()?;
             let message = ResponseMessage::decode(&bytes, &limits()).map_err(io::Error::other)?;
@@ -470,7 +522,10 @@ impl Client {
                 return Err(io::Error::other(format!("answer to {} while waiting for {id}", message.id)));
             }
             match &message.response {
-                Response::SearchEntry(entry) => entries.push(entry.into()),
+                Response::SearchEntry(entry) => {
+                    entries.push(entry.into());
+                    entry_controls.extend(controls_of(&message));
+                }
                 Response::SearchReference(uris) => {
                     references.extend(uris.iter().map(|uri| String::from_utf8_lossy(uri).into_owned()));
                 }
@@ -484,7 +539,8 @@ impl Client {
                         .map(|value| PagedResults::decode(value).map(|p| p.cookie.to_vec()))
                         .transpose()
                         .map_err(io::Error::other)?;
-                    return Ok(Found { entries, references, outcome, cookie });
+                    let outcome = Outcome { controls: controls_of(&message), ..outcome };
+                    return Ok(Found { entries, entry_controls, references, outcome, cookie });
                 }
             }
         }
@@ -495,10 +551,16 @@ fn limits() -> Limits {
     Limits { attributes: 1 << 20, ..Limits::DEFAULT }
 }
 
+fn controls_of(message: &ResponseMessage<'_>) -> Vec<(String, Vec<u8>)> {
+    let text = |oid: &[u8]| String::from_utf8_lossy(oid).into_owned();
+    message.controls.iter().map(|own| (text(own.oid), own.value.unwrap_or_default().to_vec())).collect()
+}
+
 fn outcome_of(response: &Response<'_>) -> Option<Outcome> {
     let result = response.result()?;
     let value = match response {
         Response::Extended(extended) => extended.value.map(<[u8]>::to_vec),
+        Response::Bind(bind) => bind.server_sasl_credentials.map(<[u8]>::to_vec),
         _ => None,
     };
     Some(Outcome {

@@ -10,12 +10,10 @@
 //! * `error` and `pace`: error types, and yielding the CPU during long work.
 //! * `tree`: how entries and their DNs are stored.
 //! * `index`: index keys and posting lists.
-//! * `groups`: memberships, computed from the groups.
 //! * `groups`: `memberOf`, nested and dynamic groups.
 //! * `access`: access rules and search limits.
 //! * `command`: the commands in the log, and their replies.
 //! * `settings`: the replicated configuration.
-//! * `history`: the record of changes.
 //! * `history`: the record of changes.
 //! * `password_policy`: lockout, expiry and password quality.
 //! * `state`: one version of the directory, with its counters and sessions.
@@ -42,29 +40,31 @@ mod tests;
 mod tree;
 mod whole;
 
-pub use access::Identity;
+pub use access::{Identity, Peer};
 pub use bindery_store::TreeDigest;
 pub use change::context::CLOCK_JUMP_MAX_US;
 pub use change::op;
+pub use command::PROTOCOL_LEVEL;
 pub use directory::{Directory, DirectoryOptions, SnapshotWriter};
 pub use error::{BundleError, DirectoryError, OpError, OpErrorKind};
 pub use pace::yield_cpu;
 pub use search::alias::Deref;
-pub use search::emit::SearchItem;
+pub use search::emit::{Dereferenced, SearchItem};
 pub use search::explain_access::AccessExplanation;
 pub use search::exposure::Exposure;
 pub use search::feed::{Feed, Update};
 pub use search::history::HistoryExtent;
 pub use search::lookup::BindTarget;
 pub use search::plan;
-pub use search::request::{Check, Flow, PlanMemo, SearchOutcome, SearchRequest, SearchSummary};
+pub use search::request::{Check, Dereference, Extras, Flow, PlanMemo, SearchOutcome, SearchRequest, SearchSummary};
 pub use search::root_dse::ServerAttributes;
 pub use search::selection::Selection;
+pub use search::sort::{ListPosition, ListTarget, ListView, SortKey, Sorter};
 pub use search::virtuals::Virtuals;
 pub use search::walk::{Walk, WalkedEntry};
 pub use settings::{
-    ACCESS_RULES, CONFORMANCE_LEVEL, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, ReadLevel, Screen,
-    SearchLimits, Settings,
+    ACCESS_RULES, AUTHZ_REGEXP, CONFORMANCE_LEVEL, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, Mechanism,
+    ReadLevel, Screen, SearchLimits, Settings,
 };
 pub use state::applied::Applied;
 pub use state::digest::{RecordedDigest, content_digest, entries as entries_in};

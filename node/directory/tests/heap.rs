@@ -191,6 +191,7 @@ fn find(node: &Node, filter: &str) -> usize {
     let request = SearchRequest {
         for_replica: false,
         memo: None,
+        extras: Default::default(),
         base: SUFFIX,
         scope: Scope::Subtree,
         filter: &filter,

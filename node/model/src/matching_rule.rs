@@ -423,3 +423,15 @@ impl MatchingRule {
         )
     }
 }
+
+/// The names and OIDs of OpenLDAP's rules for the position of a DN. Only filters can use them.
+pub(crate) const DN_RELATION_RULES: [(&str, &str); 4] = [
+    ("dnOneLevelMatch", "1.3.6.1.4.1.4203.666.4.8"),
+    ("dnSubtreeMatch", "1.3.6.1.4.1.4203.666.4.9"),
+    ("dnSubordinateMatch", "1.3.6.1.4.1.4203.666.4.10"),
+    ("dnSuperiorMatch", "1.3.6.1.4.1.4203.666.4.11"),
+];
+
+/// Active Directory's rule for nested groups. It relates entries and not values, so it is not a
+/// [`MatchingRule`].
+pub(crate) const IN_CHAIN_RULE: &str = "1.2.840.113556.1.4.1941";

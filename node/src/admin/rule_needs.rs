@@ -1,11 +1,12 @@
-//! Finds the parts of access rules that work only from feature level 2.
+//! Finds the parts of access rules that need a higher feature level.
 
+use bindery_directory::PROTOCOL_LEVEL;
 use bindery_directory::access::{Rule, Who};
 use bindery_model::filter::{Assertion, Filter};
 use bindery_model::schema::Schema;
 
-/// The feature level that meets all [`RuleNeeds`].
-pub const LEVEL: u32 = 2;
+/// The feature level that brought membership and dynamic groups.
+const GROUPS_LEVEL: u32 = 2;
 
 /// What a list of access rules uses.
 #[derive(Debug, Default, Clone, Copy)]
@@ -14,6 +15,8 @@ pub struct RuleNeeds {
     pub member_of: bool,
     pub dynamic_group: bool,
     pub extensible_object: bool,
+    /// A rule is about values, sets, levels or the connection.
+    pub extended: bool,
 }
 
 impl RuleNeeds {
@@ -21,6 +24,7 @@ impl RuleNeeds {
         let mut needs = RuleNeeds::default();
         let member_of = schema.attribute_id(b"memberOf");
         for rule in rules {
+            needs.extended |= rule.is_extended();
             if let Some(filter) = rule.to.filter.as_deref().and_then(|text| Filter::parse(text).ok()) {
                 filter.resolve(schema).for_each_item(&mut |test, assertion| {
                     needs.member_of |= member_of.is_some_and(|id| test.named == Some(id))
@@ -36,15 +40,26 @@ impl RuleNeeds {
         needs
     }
 
-    /// Says what needs [`LEVEL`]. Returns `None` if nothing does.
+    /// Returns the lowest feature level that can enforce the rules.
+    pub fn level(self) -> u32 {
+        match self {
+            _ if self.extended => PROTOCOL_LEVEL,
+            _ if self.member_of || self.dynamic_group || self.extensible_object => GROUPS_LEVEL,
+            _ => 1,
+        }
+    }
+
+    /// Says what needs a level above 1. Returns `None` if nothing does.
     pub fn describe(self) -> Option<String> {
         let parts = [
             (self.member_of, "a filter on membership"),
             (self.dynamic_group, "a dynamic group"),
             (self.extensible_object, "attrs=@extensibleObject"),
+            (self.extended, "a condition on values, sets, levels or the connection"),
         ];
         let used: Vec<&str> = parts.into_iter().filter_map(|(is_used, name)| is_used.then_some(name)).collect();
-        (!used.is_empty()).then(|| format!("the access rules need feature level {LEVEL} for {}", used.join(" and ")))
+        (!used.is_empty())
+            .then(|| format!("the access rules need feature level {} for {}", self.level(), used.join(" and ")))
     }
 }
 

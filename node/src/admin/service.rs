@@ -398,7 +398,8 @@ impl admin_server::Admin for AdminService {
         // Check the contents first. Reading them may uncover a corrupt page, which the status then
         // reports.
         let view = self.shared.parts.directory.view();
-        let of_contents = self.blocking(move || Ok(health::of_contents(&view))).await?;
+        let passes_through = self.shared.parts.config.pass_through.is_some();
+        let of_contents = self.blocking(move || Ok(health::of_contents(&view, passes_through))).await?;
         let status = status::gather(&self.shared, StatusRequest { local: false, activity: true }).await;
         let mut findings = health::of_status(&status, false, status::now_s());
         findings.extend(of_contents);
@@ -408,7 +409,8 @@ impl admin_server::Admin for AdminService {
     async fn get_account(&self, request: Request<GetAccountRequest>) -> Result<Response<GetAccountReply>, Status> {
         let now_us = i64::try_from(self.shared.parts.clock.now_us()).unwrap_or(i64::MAX);
         let request = audit::about(request, |asked| asked.dn.clone());
-        account::show(&self.view().await?, &request.dn, now_us).map(Response::new)
+        account::show(&self.view().await?, &request.dn, now_us, self.shared.parts.config.pass_through.is_some())
+            .map(Response::new)
     }
 
     async fn lock_account(&self, request: Request<LockAccountRequest>) -> Result<Response<LockAccountReply>, Status> {

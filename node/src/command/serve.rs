@@ -142,7 +142,13 @@ pub fn main(args: ServeArgs) -> u8 {
 /// Builds a runtime with `threads` workers and a blocking pool.
 fn runtime(name: &str, threads: usize) -> std::io::Result<Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.enable_all().thread_name(name).worker_threads(threads).max_blocking_threads(BLOCKING_THREADS).build()
+    builder
+        .enable_all()
+        .thread_stack_size(crate::limits::STACK_BYTES)
+        .thread_name(name)
+        .worker_threads(threads)
+        .max_blocking_threads(BLOCKING_THREADS)
+        .build()
 }
 
 /// The worker count for consensus, gRPC and background tasks. Slow work on this runtime must move

@@ -52,6 +52,20 @@ section!(
         key: PathBuf,
         /// If set, clients must present a certificate from one of these CAs.
         client_ca: PathBuf,
+        /// Also admit clients without a certificate.
+        client_cert_optional: bool,
+    }
+);
+
+section!(
+    /// `[ldap.pass_through]`: the LDAP servers that verify passwords stored as `{SASL}name`.
+    RawPassThrough {
+        /// `ldaps://` or `ldap://` URLs, tried in order.
+        urls: Vec<String>,
+        /// The name to bind as, where `%s` is the stored name and `%u` its part before `@`.
+        name: String,
+        /// The CAs of these servers, in PEM format.
+        ca: PathBuf,
     }
 );
 
@@ -64,6 +78,7 @@ section!(
         insecure: bool,
         ;
         tls: RawLdapTls,
+        pass_through: RawPassThrough,
     }
 );
 

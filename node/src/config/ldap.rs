@@ -18,8 +18,8 @@ use super::tls::LdapTlsFiles;
 const KEY: &str = "ldap.listen";
 const DEFAULT: &str = "ldap://127.0.0.1:1389";
 /// The default ports: see RFC 4516 2 for ldap and the IANA registry for ldaps.
-const LDAP_PORT: u16 = 389;
-const LDAPS_PORT: u16 = 636;
+pub(super) const LDAP_PORT: u16 = 389;
+pub(super) const LDAPS_PORT: u16 = 636;
 
 /// One LDAP listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,7 +100,7 @@ pub fn listeners(raw: Option<&[String]>, tls: Option<&LdapTlsFiles>) -> Result<V
         return Err(invalid(KEY, "the list is empty, so no client could connect"));
     }
     let mut listeners: Vec<LdapListener> = Vec::new();
-    let needs_certificate = tls.is_some_and(|tls| tls.client_ca.is_some());
+    let needs_certificate = tls.is_some_and(|tls| tls.client_ca.is_some() && !tls.client_cert_optional);
     for url in urls {
         let listener =
             parse(url.trim(), needs_certificate).map_err(|reason| invalid(KEY, format!("{url:?}: {reason}")))?;

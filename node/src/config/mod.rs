@@ -8,6 +8,7 @@ mod error;
 pub mod file;
 pub mod ldap;
 mod log_level;
+pub mod pass_through;
 pub mod resolve;
 pub mod tls;
 mod types;

@@ -11,6 +11,7 @@ use bindery_store::{AllocatorKind, Trickle};
 use super::error::{ConfigError, contradiction, invalid};
 use super::file::{RawBootstrap, RawCluster, RawConfig, RawGrpc, RawLog, RawRaft, RawSize};
 use super::ldap::{self, LdapListener};
+use super::pass_through;
 use super::types::{Bootstrap, Config, Grpc, Log, LogFormat, PasswordSource, Raft};
 use super::{log_level, tls};
 use crate::host::memory::{Budget, MEMORY_MIN_BYTES};
@@ -66,6 +67,7 @@ pub fn resolve(raw: RawConfig, machine: &MachineMemory, warnings: &mut Vec<Strin
         ldap_listen,
         ldap_insecure: raw.ldap.insecure.unwrap_or(false),
         ldap_tls,
+        pass_through: pass_through::resolve(&raw.ldap.pass_through)?,
         cluster_tls,
         grpc,
         http_listen,

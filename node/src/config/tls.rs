@@ -21,6 +21,8 @@ pub struct LdapTlsFiles {
     pub key: PathBuf,
     /// If set, clients must present a certificate from one of these CAs.
     pub client_ca: Option<PathBuf>,
+    /// Clients without a certificate are admitted all the same.
+    pub client_cert_optional: bool,
 }
 
 fn refuse_empty(paths: [(&'static str, &Option<PathBuf>); 3]) -> Result<(), ConfigError> {
@@ -41,6 +43,11 @@ pub fn cluster(raw: &RawClusterTls) -> Result<Option<ClusterTlsFiles>, ConfigErr
 
 pub fn ldap(raw: &RawLdapTls) -> Result<Option<LdapTlsFiles>, ConfigError> {
     refuse_empty([("ldap.tls.cert", &raw.cert), ("ldap.tls.key", &raw.key), ("ldap.tls.client_ca", &raw.client_ca)])?;
+    let client_cert_optional = raw.client_cert_optional.unwrap_or(false);
+    if client_cert_optional && raw.client_ca.is_none() {
+        let why = "certificates cannot be verified without their CA; set client_ca";
+        return Err(contradiction("ldap.tls.client_cert_optional", "ldap.tls.client_ca", why));
+    }
     match (&raw.cert, &raw.key) {
         (None, None) if raw.client_ca.is_some() => Err(contradiction(
             "ldap.tls.client_ca",
@@ -48,9 +55,12 @@ pub fn ldap(raw: &RawLdapTls) -> Result<Option<LdapTlsFiles>, ConfigError> {
             "clients can only present a certificate over TLS; set cert and key",
         )),
         (None, None) => Ok(None),
-        (Some(cert), Some(key)) => {
-            Ok(Some(LdapTlsFiles { cert: cert.clone(), key: key.clone(), client_ca: raw.client_ca.clone() }))
-        }
+        (Some(cert), Some(key)) => Ok(Some(LdapTlsFiles {
+            cert: cert.clone(),
+            key: key.clone(),
+            client_ca: raw.client_ca.clone(),
+            client_cert_optional,
+        })),
         _ => Err(invalid("ldap.tls", "cert and key must be set together")),
     }
 }

@@ -9,6 +9,7 @@ use bindery_store::{AllocatorKind, Trickle};
 
 use super::error::{ConfigError, invalid};
 use super::ldap::LdapListener;
+use super::pass_through::PassThroughConfig;
 use super::tls::{ClusterTlsFiles, LdapTlsFiles};
 use crate::host::memory::Budget;
 
@@ -28,6 +29,7 @@ pub struct Config {
     /// Whether to accept passwords over unencrypted connections from other machines.
     pub ldap_insecure: bool,
     pub ldap_tls: Option<LdapTlsFiles>,
+    pub pass_through: Option<PassThroughConfig>,
     pub cluster_tls: Option<ClusterTlsFiles>,
     pub grpc: Grpc,
     /// The listen address for metrics and health checks, if enabled.

@@ -109,6 +109,17 @@ impl Budget {
         self.connections_bytes / 2
     }
 
+    /// Returns the budget for open transactions and the keys of sorted searches.
+    pub fn held_bytes(&self) -> u64 {
+        self.commands_bytes / 3
+    }
+
+    /// Returns how much one long search, or all costly password hashes, may borrow from the page
+    /// cache.
+    pub fn loan_bytes(&self) -> u64 {
+        self.arena_bytes / 3 * 2
+    }
+
     /// Returns the budget for recent log entries that are cached for replication.
     pub fn log_tail_bytes(&self) -> u64 {
         (self.commands_bytes / 8).min(LOG_TAIL_MAX_BYTES)

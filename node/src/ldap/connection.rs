@@ -4,14 +4,17 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bindery_directory::{Identity, PlanMemo, ReadLevel, ReadView};
+use bindery_directory::{Identity, Mechanism, Peer, PlanMemo, ReadLevel, ReadView};
 use bindery_model::schema::Schema;
 
 use super::controls::RequestControls;
 use super::lane::Turn;
 use super::link::Link;
+use super::long_search::LongSearch;
 use super::respond::Answer;
+use super::scram::Exchange;
 use super::server::Server;
+use super::transaction::Transaction;
 use crate::host::repeats::Repeats;
 use crate::limits;
 use crate::observe::activity::operations::Operation;
@@ -25,8 +28,21 @@ pub struct Connection {
     pub(super) server: Arc<Server>,
     /// How the client is connected.
     pub(super) link: Link,
-    /// The identity that the client has bound as.
+    /// The identity whose rights apply. It is the one that the client has bound as, except during
+    /// a request with proxied authorization.
     pub(super) identity: Identity,
+    /// During such a request, the identity that the client has bound as.
+    proxy: Option<Box<Identity>>,
+    /// The mechanism of the last bind, which is part of the names that `authz.regexp` maps.
+    pub(super) mechanism: Option<Mechanism>,
+    pub(super) scram: Option<Box<ScramLogin>>,
+    pub(super) transaction: Option<Box<Transaction>>,
+    /// The message ids of the searches that a Cancel has ended, until that is answered too.
+    pub(super) canceled: Vec<i32>,
+    /// The end user's session, if the current request describes one.
+    pub(super) session: String,
+    /// Held during a search with a very long filter.
+    pub(super) long_search: Option<Box<LongSearch>>,
     /// The client must change its password before it may do anything else.
     pub(super) must_change: bool,
     pub(super) last_login: LastLogin,
@@ -47,11 +63,27 @@ pub struct Connection {
     open: OpenConnection,
 }
 
+/// A SCRAM login that waits for the client's proof.
+pub(super) struct ScramLogin {
+    pub(super) exchange: Exchange,
+    pub(super) dn: String,
+    pub(super) authz_id: String,
+    /// The stored password that the exchange verifies. `None` if the login can only fail.
+    pub(super) stored: Option<Vec<u8>>,
+}
+
 impl Connection {
     /// Creates an anonymous connection.
     pub fn new(server: Arc<Server>, link: Link) -> Connection {
         Connection {
             identity: Identity::Anonymous,
+            proxy: None,
+            mechanism: None,
+            scram: None,
+            transaction: None,
+            canceled: Vec::new(),
+            session: String::new(),
+            long_search: None,
             must_change: false,
             last_login: LastLogin::Never,
             unrestricted: None,
@@ -70,6 +102,61 @@ impl Connection {
     /// Starts timing the next request.
     pub fn begin(&mut self) {
         self.began = Instant::now();
+    }
+
+    /// Drops what held only for the current request.
+    pub fn end_request(&mut self) {
+        self.act_as_itself();
+        self.session.clear();
+        self.long_search = None;
+        if let Some(transaction) = &mut self.transaction {
+            transaction.expire();
+        }
+    }
+
+    /// Gives the client the rights of `other` until the request ends.
+    pub(super) fn act_as(&mut self, other: Identity) {
+        self.act_as_itself();
+        self.proxy = Some(Box::new(std::mem::replace(&mut self.identity, other)));
+    }
+
+    pub(super) fn act_as_itself(&mut self) {
+        if let Some(own) = self.proxy.take() {
+            self.identity = *own;
+        }
+    }
+
+    pub(super) fn is_proxy(&self) -> bool {
+        self.proxy.is_some()
+    }
+
+    /// Returns the identity that the client has bound as, whoever it acts as.
+    fn bound_as(&self) -> &Identity {
+        self.proxy.as_deref().unwrap_or(&self.identity)
+    }
+
+    /// Returns the number that tells this connection from all others of the node.
+    pub(super) fn number(&self) -> u64 {
+        self.open.number
+    }
+
+    /// Describes the connection if the access rules of `view` or the history need to know it.
+    pub(super) fn peer(&self, view: &ReadView) -> Option<Peer> {
+        (self.is_proxy() || view.rules_need_peer())
+            .then(|| self.link.describe(self.proxy.as_ref().map(|own| view.dn_of_identity(own))))
+    }
+
+    /// Returns `view` as this client sees it. Every view that checks rights must come from here.
+    pub(super) fn own_view(&self, view: ReadView) -> ReadView {
+        match self.peer(&view) {
+            Some(peer) => view.for_peer(peer),
+            None => view,
+        }
+    }
+
+    /// Returns the node's latest view, without a barrier.
+    pub(super) fn latest(&self) -> ReadView {
+        self.own_view(self.server.reads.latest())
     }
 
     /// Records an answered request and returns its duration. Calls `what` to describe the request
@@ -92,6 +179,8 @@ impl Connection {
                 connection: self.open.number,
                 peer: self.link.peer,
                 who: &self.identity,
+                proxy: self.proxy.as_deref(),
+                session: &self.session,
                 operation,
                 what: what(view.schema()),
                 result: answer.code(),
@@ -110,8 +199,8 @@ impl Connection {
 
     /// Returns what the connections of one client have in common: the address and the account.
     pub(super) fn client(&self) -> (Option<std::net::IpAddr>, Option<u64>) {
-        let account = match self.identity {
-            Identity::Anonymous => None,
+        let account = match *self.bound_as() {
+            Identity::Anonymous | Identity::External { .. } => None,
             Identity::Admin => Some(0),
             Identity::User { id, .. } => Some(id),
         };
@@ -128,21 +217,24 @@ impl Connection {
     }
 
     pub fn is_anonymous(&self) -> bool {
-        self.identity == Identity::Anonymous
+        // Any local user can bind as a process, and must not get a larger share that way.
+        matches!(self.bound_as(), Identity::Anonymous | Identity::External { is_user: false, .. })
     }
 
     /// Returns the message size limit for the current identity.
     pub fn message_bytes_max(&self) -> usize {
-        match self.identity {
-            Identity::Anonymous => limits::MESSAGE_BYTES_ANONYMOUS,
-            _ => limits::MESSAGE_BYTES_BOUND,
+        if *self.bound_as() == Identity::Anonymous {
+            limits::MESSAGE_BYTES_ANONYMOUS
+        } else {
+            limits::MESSAGE_BYTES_BOUND
         }
     }
 
     /// Returns the idle timeout for the current identity.
     pub fn idle_limit(&self) -> Duration {
-        match self.identity {
-            Identity::Anonymous => limits::IDLE_ANONYMOUS,
+        match &self.transaction {
+            Some(transaction) if transaction.is_open() => limits::TRANSACTION_AGE,
+            _ if self.is_anonymous() => limits::IDLE_ANONYMOUS,
             _ => limits::IDLE_BOUND,
         }
     }
@@ -173,7 +265,7 @@ impl Connection {
         if let Some((at, read)) = &self.read
             && (*at == level || *at == ReadLevel::Strict)
         {
-            return Ok(read.view.clone());
+            return Ok(self.own_view(read.view.clone()));
         }
         let read = self.server.reads.read(level, self.own_write).await?;
         self.adopt(level, read)
@@ -195,23 +287,25 @@ impl Connection {
         let view = read.view.clone();
         self.require_active(&view)?;
         self.read = Some((level, read));
-        Ok(view)
+        Ok(self.own_view(view))
     }
 
     /// Fails if the client's account has been deleted or deliberately locked since the bind. It
     /// normally reads the account only once per version.
     pub(super) fn require_active(&mut self, view: &ReadView) -> Result<(), Answer> {
-        let Identity::User { id, .. } = self.identity else { return Ok(()) };
-        let version = Some((id, view.applied_index()));
-        if self.unrestricted == version {
-            return Ok(());
-        }
-        match view.access_ends_us(id)? {
-            None => self.unrestricted = version,
-            Some(end_us) if self.server.accounts.now_us() < end_us => {}
-            Some(_) => {
-                view.require_bound(&self.identity)?;
-                return Err(Answer::insufficient_access("the account that you are bound as is locked"));
+        for identity in self.proxy.as_deref().into_iter().chain([&self.identity]) {
+            let Identity::User { id, .. } = *identity else { continue };
+            let version = Some((id, view.applied_index()));
+            if self.unrestricted == version {
+                continue;
+            }
+            match view.access_ends_us(id)? {
+                None => self.unrestricted = version,
+                Some(end_us) if self.server.accounts.now_us() < end_us => {}
+                Some(_) => {
+                    view.require_bound(identity)?;
+                    return Err(Answer::insufficient_access("the account that you are bound as is locked"));
+                }
             }
         }
         Ok(())
@@ -219,7 +313,9 @@ impl Connection {
 
     /// Works like [`Self::require_active`] on the latest version of this node.
     pub(super) fn require_active_now(&mut self) -> Result<(), Answer> {
-        let Identity::User { .. } = self.identity else { return Ok(()) };
+        if !self.is_proxy() && !matches!(self.identity, Identity::User { .. }) {
+            return Ok(());
+        }
         self.require_active(&self.server.reads.latest())
     }
 

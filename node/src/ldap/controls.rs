@@ -1,35 +1,75 @@
 //! Parses request controls, and refuses unsupported critical ones (RFC 4511 4.1.11).
 
+use std::sync::LazyLock;
+
+use bindery_directory::command::{ReadWanted, WriteControls};
+use bindery_directory::{Dereference, ListTarget, ListView, PROTOCOL_LEVEL, SortKey};
 use bindery_model::filter::Filter;
-use bindery_wire::Limits;
+use bindery_model::modify::Leniency;
 use bindery_wire::control::paged_results::PagedResults;
 use bindery_wire::control::persistent_search::PersistentSearch;
+use bindery_wire::control::session_tracking::SessionTracking;
+use bindery_wire::control::sort::SortRequest;
 use bindery_wire::control::sync::{SyncMode, SyncRequest};
-use bindery_wire::control::{Controls, subentries};
+use bindery_wire::control::virtual_list_view::{VlvRequest, VlvTarget};
+use bindery_wire::control::{Controls, deref, matched_values, proxied_authorization, read_entry, subentries};
 use bindery_wire::oid::control;
-use bindery_wire::tag::RequestTag;
+use bindery_wire::tag::RequestTag::{self, Add, Bind, Compare, Delete, Extended, Modify, ModifyDn, Search};
+use bindery_wire::{Control, DecodeError, Limits, OctetStrings};
 
 use super::convert;
 use super::respond::Answer;
+use crate::limits;
 
-/// The controls that the root DSE advertises. List only those that are implemented.
-pub const SUPPORTED: &[&str] = &[
-    control::PAGED_RESULTS,
-    control::MANAGE_DSA_IT,
-    control::DONT_USE_COPY,
-    control::COPY_USED,
-    control::PASSWORD_POLICY,
-    control::ASSERTION,
-    control::SUBENTRIES,
-    control::SYNC_REQUEST,
-    control::PERSISTENT_SEARCH,
+const ANSWERED: &[RequestTag] = &[Add, Bind, Compare, Delete, Extended, Modify, ModifyDn, Search];
+const AUTHORIZED: &[RequestTag] = &[Add, Compare, Delete, Extended, Modify, ModifyDn, Search];
+const ON_ENTRIES: &[RequestTag] = &[Add, Compare, Delete, Modify, ModifyDn, Search];
+/// The extended operation is Password Modify.
+const UPDATES: &[RequestTag] = &[Add, Delete, Modify, ModifyDn, Extended];
+
+/// Every control that is implemented, with its operations and the feature level that it needs.
+const SUPPORTED: &[(&str, &[RequestTag], u32)] = &[
+    (control::PAGED_RESULTS, &[Search], 1),
+    (control::MANAGE_DSA_IT, ON_ENTRIES, 1),
+    (control::DONT_USE_COPY, &[Search, Compare, Bind, Extended], 1),
+    (control::COPY_USED, &[Search, Compare, Bind], 1),
+    (control::PASSWORD_POLICY, ANSWERED, 1),
+    (control::ASSERTION, ON_ENTRIES, 1),
+    (control::SUBENTRIES, &[Search], 1),
+    (control::SYNC_REQUEST, &[Search], 2),
+    (control::PERSISTENT_SEARCH, &[Search], 2),
+    (control::SORT_REQUEST, &[Search], 1),
+    (control::VLV_REQUEST, &[Search], 1),
+    (control::MATCHED_VALUES, &[Search], 1),
+    (control::DEREFERENCE, &[Search], 1),
+    (control::ACCOUNT_USABILITY, &[Search], 1),
+    (control::AUTHZ_ID_REQUEST, &[Bind], 1),
+    (control::PROXIED_AUTHORIZATION, AUTHORIZED, 1),
+    (control::PROXIED_AUTHORIZATION_V1, AUTHORIZED, 1),
+    (control::SESSION_TRACKING, ANSWERED, 1),
+    (control::PRE_READ, &[Delete, Modify, ModifyDn], PROTOCOL_LEVEL),
+    (control::POST_READ, &[Add, Modify, ModifyDn], PROTOCOL_LEVEL),
+    (control::PERMISSIVE_MODIFY, &[Modify], PROTOCOL_LEVEL),
+    (control::RELAX_RULES, &[Add, Delete, Modify, ModifyDn], PROTOCOL_LEVEL),
+    (control::TREE_DELETE, &[Delete], PROTOCOL_LEVEL),
+    (control::NO_OP, UPDATES, PROTOCOL_LEVEL),
+    (control::NO_OP_DRAFT, UPDATES, PROTOCOL_LEVEL),
+    (control::TRANSACTION, UPDATES, PROTOCOL_LEVEL),
 ];
 
-/// The control of RFC 4370, and its first version, which some proxies still send.
-const PROXIED_AUTHORIZATION: [&str; 2] = [control::PROXIED_AUTHORIZATION, "2.16.840.1.113730.3.4.12"];
+/// Ignoring these would make a change that the client does not want, critical or not.
+const NEVER_IGNORED: [&str; 3] = [control::NO_OP, control::NO_OP_DRAFT, control::TRANSACTION];
+
+/// The format of a session identifier that is a user name (draft-wahl-ldap-session 2.3).
+const USER_NAME_FORMAT: &[u8] = b"1.3.6.1.4.1.21008.108.63.1.3";
+
+/// Returns the controls that work at a feature level, for the root DSE.
+pub fn supported(level: u32) -> impl Iterator<Item = &'static str> {
+    SUPPORTED.iter().filter(move |(.., needed)| *needed <= level).map(|(oid, ..)| *oid)
+}
 
 /// The parsed controls of one request.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
+#[derive(Default)]
 pub struct RequestControls {
     /// Paged results (RFC 2696).
     pub paged: Option<Paged>,
@@ -43,10 +83,34 @@ pub struct RequestControls {
     pub password_policy: bool,
     /// Return only subentries if true, and only normal entries if false (RFC 3672 3).
     pub subentries: Option<bool>,
+    rare: Option<Box<RareControls>>,
+}
+
+/// The controls that few requests have. They would make every request larger.
+#[derive(Default)]
+pub struct RareControls {
     /// Perform the operation only if the entry matches this filter (RFC 4528).
     pub assertion: Option<Filter>,
-    /// The client wants to follow changes, and whether that is critical.
-    pub follow: Option<(Follow, bool)>,
+    pub follow: Option<Follow>,
+    /// The sort keys, and whether sorting is critical.
+    pub sort: Option<(Vec<SortKey>, bool)>,
+    pub list_view: Option<ListView>,
+    pub matched_values: Option<Filter>,
+    /// The attributes to follow, and whether that is critical.
+    pub dereference: Option<(Vec<Dereference>, bool)>,
+    pub account_usability: bool,
+    /// Some control is critical that a search cannot honour while it follows changes.
+    pub needs_plain_search: bool,
+    /// Return the identity after a bind (RFC 3829).
+    pub wants_authz_id: bool,
+    /// The authzId to act as (RFC 4370).
+    pub proxied: Option<String>,
+    /// The end user's session, in printable ASCII.
+    pub session: String,
+    /// The identifier of the transaction that the update belongs to.
+    pub transaction: Option<Vec<u8>>,
+    pub tree_delete: bool,
+    pub write: WriteControls,
 }
 
 /// The two ways to follow changes.
@@ -65,92 +129,164 @@ pub struct Paged {
     pub cookie: Vec<u8>,
 }
 
-/// Returns whether the control is supported for this operation.
-fn fits(oid: &str, operation: RequestTag) -> bool {
-    match oid {
-        control::PAGED_RESULTS | control::SUBENTRIES | control::SYNC_REQUEST | control::PERSISTENT_SEARCH => {
-            operation == RequestTag::Search
-        }
-        control::DONT_USE_COPY => {
-            matches!(operation, RequestTag::Search | RequestTag::Compare | RequestTag::Bind | RequestTag::Extended)
-        }
-        control::COPY_USED => matches!(operation, RequestTag::Search | RequestTag::Compare | RequestTag::Bind),
-        control::PASSWORD_POLICY => !matches!(operation, RequestTag::Unbind | RequestTag::Abandon),
-        // RFC 4528 3.
-        control::ASSERTION => matches!(
-            operation,
-            RequestTag::Add
-                | RequestTag::Compare
-                | RequestTag::Delete
-                | RequestTag::Modify
-                | RequestTag::ModifyDn
-                | RequestTag::Search
-        ),
-        control::MANAGE_DSA_IT => {
-            !matches!(operation, RequestTag::Bind | RequestTag::Unbind | RequestTag::Abandon | RequestTag::Extended)
-        }
-        _ => false,
-    }
+fn set(flag: &mut bool) -> bool {
+    std::mem::replace(flag, true)
+}
+
+fn owned(list: OctetStrings<'_>) -> Vec<Vec<u8>> {
+    list.iter().map(<[u8]>::to_vec).collect()
 }
 
 impl RequestControls {
     /// Parses the controls of a request. Ignores unsupported ones unless they are critical.
-    pub fn recognise(controls: &Controls<'_>, operation: RequestTag) -> Result<RequestControls, Answer> {
+    /// `level` returns the cluster's feature level.
+    pub fn recognise(
+        controls: &Controls<'_>,
+        operation: RequestTag,
+        level: impl Fn() -> u32,
+    ) -> Result<RequestControls, Answer> {
         let mut found = RequestControls::default();
         for control in controls.iter() {
-            let oid = String::from_utf8_lossy(control.oid);
-            // Refuse this control even if it is not critical (RFC 4370 3). Ignoring it would run
-            // the request with the proxy's rights instead of its client's.
-            if PROXIED_AUTHORIZATION.contains(&&*oid) {
-                return Err(Answer::proxied_authorization());
-            }
-            if !fits(&oid, operation) {
-                if control.critical {
-                    return Err(Answer::unavailable_critical_extension(&oid));
+            let known = SUPPORTED
+                .iter()
+                .find(|(oid, fitting, _)| oid.as_bytes() == control.oid && fitting.contains(&operation));
+            let (oid, needed) = match known {
+                Some((oid, _, needed)) => (*oid, *needed),
+                None if control.critical => {
+                    return Err(Answer::unavailable_critical_extension(&String::from_utf8_lossy(control.oid)));
+                }
+                None => continue,
+            };
+            if needed > 1 && needed > level() {
+                if control.critical || NEVER_IGNORED.contains(&oid) {
+                    return Err(Answer::needs_level(&format!("control {oid}"), needed));
                 }
                 continue;
             }
-            let twice = match oid.as_ref() {
-                control::PAGED_RESULTS => {
-                    let value = control.value.unwrap_or_default();
-                    let paged = PagedResults::decode(value)
-                        .map_err(|error| Answer::protocol(format!("paged results control: {error}")))?;
-                    let size = u32::try_from(paged.size)
-                        .map_err(|_| Answer::protocol("paged results control: negative size"))?;
-                    found.paged.replace(Paged { size, cookie: paged.cookie.to_vec() }).is_some()
-                }
-                control::MANAGE_DSA_IT => std::mem::replace(&mut found.manage_dsa_it, true),
-                control::DONT_USE_COPY => std::mem::replace(&mut found.dont_use_copy, true),
-                control::COPY_USED => std::mem::replace(&mut found.copy_used, true),
-                control::PASSWORD_POLICY => std::mem::replace(&mut found.password_policy, true),
-                control::SUBENTRIES => {
-                    let only = subentries::decode(control.value.unwrap_or_default())
-                        .map_err(|error| Answer::protocol(format!("subentries control: {error}")))?;
-                    found.subentries.replace(only).is_some()
-                }
-                control::SYNC_REQUEST => {
-                    let sync = SyncRequest::decode(control.value.unwrap_or_default())
-                        .map_err(|error| Answer::protocol(format!("sync request control: {error}")))?;
-                    let cookie = sync.cookie.unwrap_or_default().to_vec();
-                    let follow = Follow::Sync { cookie, persists: sync.mode == SyncMode::RefreshAndPersist };
-                    found.follow.replace((follow, control.critical)).is_some()
-                }
-                control::PERSISTENT_SEARCH => {
-                    let wanted = PersistentSearch::decode(control.value.unwrap_or_default())
-                        .map_err(|error| Answer::protocol(format!("persistent search control: {error}")))?;
-                    found.follow.replace((Follow::Persistent(wanted), control.critical)).is_some()
-                }
-                control::ASSERTION => {
-                    let filter = bindery_wire::Filter::decode(control.value.unwrap_or_default(), &Limits::DEFAULT)
-                        .map_err(|error| Answer::protocol(format!("assertion control: {error}")))?;
-                    found.assertion.replace(convert::filter(&filter)).is_some()
-                }
-                _ => false,
-            };
-            if twice {
+            if found.read(oid, &control).map_err(|error| Answer::protocol(format!("control {oid}: {error}")))? {
                 return Err(Answer::protocol(format!("control {oid} appears more than once")));
             }
         }
         Ok(found)
     }
+
+    /// Takes in one control, and returns whether the request had it already.
+    fn read(&mut self, oid: &str, control: &Control<'_>) -> Result<bool, DecodeError> {
+        let value = control.value.unwrap_or_default();
+        Ok(match oid {
+            control::PAGED_RESULTS => {
+                let PagedResults { size, cookie } = PagedResults::decode(value)?;
+                self.paged.replace(Paged { size: size.unsigned_abs(), cookie: cookie.to_vec() }).is_some()
+            }
+            control::MANAGE_DSA_IT => set(&mut self.manage_dsa_it),
+            control::DONT_USE_COPY => set(&mut self.dont_use_copy),
+            control::COPY_USED => set(&mut self.copy_used),
+            control::PASSWORD_POLICY => set(&mut self.password_policy),
+            control::SUBENTRIES => self.subentries.replace(subentries::decode(value)?).is_some(),
+            _ => self.rare.get_or_insert_default().read(oid, control)?,
+        })
+    }
+
+    pub fn rare(&self) -> &RareControls {
+        static NONE: LazyLock<RareControls> = LazyLock::new(RareControls::default);
+        self.rare.as_deref().unwrap_or_else(|| &NONE)
+    }
+
+    pub fn leniency(&self) -> Leniency {
+        let WriteControls { permissive, relaxed, .. } = self.rare().write;
+        Leniency { permissive, relaxed }
+    }
+}
+
+impl RareControls {
+    /// See [`RequestControls::read`].
+    fn read(&mut self, oid: &str, control: &Control<'_>) -> Result<bool, DecodeError> {
+        let (value, critical, limits) = (control.value.unwrap_or_default(), control.critical, &Limits::DEFAULT);
+        let wanted = || Ok(ReadWanted { attributes: owned(read_entry::decode_request(value, limits)?), critical });
+        let flag = |flag: &mut bool| control.expect_no_value().map(|()| set(flag));
+        self.needs_plain_search |= critical
+            && [control::SORT_REQUEST, control::VLV_REQUEST, control::DEREFERENCE, control::ACCOUNT_USABILITY]
+                .contains(&oid);
+        Ok(match oid {
+            control::SYNC_REQUEST => {
+                let sync = SyncRequest::decode(value)?;
+                let cookie = sync.cookie.unwrap_or_default().to_vec();
+                let follow = Follow::Sync { cookie, persists: sync.mode == SyncMode::RefreshAndPersist };
+                self.follow.replace(follow).is_some()
+            }
+            control::PERSISTENT_SEARCH => {
+                self.follow.replace(Follow::Persistent(PersistentSearch::decode(value)?)).is_some()
+            }
+            control::ASSERTION => {
+                let filter =
+                    bindery_wire::Filter::decode(value, &Limits { filter_depth: limits::ASSERTION_DEPTH, ..*limits })?;
+                self.assertion.replace(convert::filter(&filter)).is_some()
+            }
+            control::SORT_REQUEST => {
+                let keys = SortRequest::decode(value, limits)?.keys.iter().map(|key| SortKey {
+                    attribute: key.attribute.to_vec(),
+                    rule: key.ordering_rule.filter(|rule| !rule.is_empty()).map(<[u8]>::to_vec),
+                    reverse: key.reverse,
+                });
+                self.sort.replace((keys.collect(), critical)).is_some()
+            }
+            control::VLV_REQUEST => self.list_view.replace(list_view(&VlvRequest::decode(value)?)).is_some(),
+            control::MATCHED_VALUES => {
+                let items = matched_values::decode(value, limits)?.iter().map(convert::filter).collect();
+                self.matched_values.replace(Filter::Or(items)).is_some()
+            }
+            control::DEREFERENCE => {
+                let asked = deref::decode_request(value, limits)?.iter();
+                let asked =
+                    asked.map(|own| Dereference { attribute: own.attribute.to_vec(), wanted: owned(own.wanted) });
+                self.dereference.replace((asked.collect(), critical)).is_some()
+            }
+            control::PROXIED_AUTHORIZATION => {
+                self.proxied.replace(String::from_utf8_lossy(control.required_value()?).into_owned()).is_some()
+            }
+            control::PROXIED_AUTHORIZATION_V1 => {
+                let dn = String::from_utf8_lossy(proxied_authorization::decode_v1(value)?);
+                self.proxied.replace(format!("dn:{dn}")).is_some()
+            }
+            // Each proxy on the way adds one.
+            control::SESSION_TRACKING => {
+                self.track(&SessionTracking::decode(value)?);
+                false
+            }
+            control::TRANSACTION => self.transaction.replace(value.to_vec()).is_some(),
+            control::PRE_READ => self.write.pre_read.replace(wanted()?).is_some(),
+            control::POST_READ => self.write.post_read.replace(wanted()?).is_some(),
+            control::ACCOUNT_USABILITY => flag(&mut self.account_usability)?,
+            control::AUTHZ_ID_REQUEST => flag(&mut self.wants_authz_id)?,
+            control::PERMISSIVE_MODIFY => flag(&mut self.write.permissive)?,
+            control::RELAX_RULES => flag(&mut self.write.relaxed)?,
+            control::TREE_DELETE => flag(&mut self.tree_delete)?,
+            control::NO_OP | control::NO_OP_DRAFT => flag(&mut self.write.no_op)?,
+            _ => unreachable!("every control in SUPPORTED has an arm"),
+        })
+    }
+
+    /// Describes a session as slapd's log does.
+    fn track(&mut self, tracking: &SessionTracking<'_>) {
+        let kind = if tracking.format_oid == USER_NAME_FORMAT { "USERNAME" } else { "ID" };
+        for (label, value) in [("IP", tracking.source_ip), ("NAME", tracking.source_name), (kind, tracking.identifier)]
+        {
+            if !value.is_empty() {
+                let (gap, value) =
+                    (if self.session.is_empty() { "" } else { " " }, &value[..value.len().min(limits::SESSION_BYTES)]);
+                self.session += &format!("{gap}{label}={}", value.escape_ascii());
+                self.session.truncate(limits::SESSION_BYTES);
+            }
+        }
+    }
+}
+
+fn list_view(request: &VlvRequest<'_>) -> ListView {
+    let target = match request.target {
+        VlvTarget::Offset { offset, content_count } => {
+            ListTarget::Offset { offset: offset.unsigned_abs(), count: content_count.unsigned_abs() }
+        }
+        VlvTarget::GreaterOrEqual(value) => ListTarget::Value(value.to_vec()),
+    };
+    ListView { before: request.before.unsigned_abs(), after: request.after.unsigned_abs(), target }
 }

@@ -1,11 +1,11 @@
 //! Converts search filters from the wire types to the model types.
 
-use bindery_model::filter::{Filter, MAX_DEPTH};
+use bindery_model::filter::{Filter, MAX_REQUEST_DEPTH};
 use bindery_wire::Limits;
 use bindery_wire::filter::{self as wire, Piece};
 
 // The model's depth counts the innermost item as well as the operators around it.
-const _: () = assert!(Limits::DEFAULT.filter_depth < MAX_DEPTH);
+const _: () = assert!(Limits::DEFAULT.filter_depth < MAX_REQUEST_DEPTH);
 
 /// Converts a filter. The decoder has already limited its depth and size.
 pub fn filter(filter: &wire::Filter<'_>) -> Filter {

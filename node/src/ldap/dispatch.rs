@@ -3,17 +3,19 @@
 
 use bindery_directory::Identity;
 use bindery_directory::command::Command;
-use bindery_wire::Control;
+use bindery_wire::extended::decode_cancel;
 use bindery_wire::limits::Limits;
 use bindery_wire::message::RequestMessage;
 use bindery_wire::oid::control;
-use bindery_wire::oid::extended::START_TLS;
+use bindery_wire::oid::extended::{CANCEL, START_TLS};
 use bindery_wire::request::Request;
 use bindery_wire::tag::ResponseTag;
+use bindery_wire::{Control, ErrorReply, MessageError, ResultCode};
 
 use super::advice;
 use super::connection::Connection;
 use super::controls::RequestControls;
+use super::long_search;
 use super::op;
 use super::op::update::Update;
 use super::respond::{self, Answer};
@@ -39,7 +41,18 @@ pub enum Step {
 
 /// Serves one complete message.
 pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
-    let message = match RequestMessage::decode(bytes, &Limits::DEFAULT) {
+    let mut decoded = RequestMessage::decode(bytes, &Limits::DEFAULT);
+    if let Some(id) = long_search(connection, &decoded, bytes.len()) {
+        decoded = match Box::pin(admit_long_search(connection, bytes)).await {
+            Ok(decoded) => decoded,
+            Err(answer) => {
+                let what = || "a search with a very long filter".to_owned();
+                conclude(connection, id, ResponseTag::SearchDone, &RequestControls::default(), &answer, what);
+                return Step::Answered;
+            }
+        };
+    }
+    let message = match decoded {
         Ok(message) => message,
         Err(error) => {
             if respond::unreadable(&mut connection.output, &error) {
@@ -59,19 +72,23 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
         // RFC 4513 4: a bind discards the previous identity, even if it fails.
         connection.identity = Identity::Anonymous;
         connection.must_change = false;
+        connection.transaction = None;
     }
+    let server = &connection.server;
+    let controls =
+        RequestControls::recognise(&message.controls, message.request.tag(), || server.reads.latest().feature_level());
     if let Request::Extended(request) = &message.request
         && request.name == START_TLS.as_bytes()
     {
-        return match RequestControls::recognise(&message.controls, message.request.tag()) {
-            Ok(_) => Step::StartTls(id),
+        return match controls.and_then(|controls| op::extended::refuse_controls(request, &controls)) {
+            Ok(()) => Step::StartTls(id),
             Err(answer) => refuse(connection, &message, &answer, false),
         };
     }
     if let Err(answer) = connection.link.check(&message.request) {
         return refuse(connection, &message, &answer, false);
     }
-    let controls = match RequestControls::recognise(&message.controls, message.request.tag()) {
+    let controls = match controls {
         Ok(controls) => controls,
         // Criticality is ignored on Unbind (RFC 4511 4.1.11).
         Err(_) if matches!(message.request, Request::Unbind) => return Step::Unbind,
@@ -80,10 +97,15 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
     if connection.must_change && !op::password::changes_password(&connection.server.reads.latest(), &message.request) {
         return refuse(connection, &message, &Answer::change_password_first(), controls.password_policy);
     }
+    connection.session.push_str(&controls.rare().session);
+    if let Some(authz_id) = &controls.rare().proxied
+        && let Err(answer) = Box::pin(op::proxied::assume(connection, authz_id, &message.request, &controls)).await
+    {
+        return refuse(connection, &message, &answer, false);
+    }
     // Box the futures of rare or slow operations. Otherwise the future of every read would be as
     // large as that of the largest write.
     let (tag, answer) = match &message.request {
-        Request::Search(_) if bytes.len() > limits::SEARCH_BYTES => (ResponseTag::SearchDone, Answer::long_search()),
         Request::Search(request) => match op::search::start(connection, id, request, &controls).await {
             Ok(search) => return Step::Search(search),
             Err(answer) => (ResponseTag::SearchDone, answer),
@@ -110,19 +132,49 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
             return PreparedWrite::step(connection, &message, ResponseTag::ModifyDn, controls, prepared);
         }
         Request::Extended(request) => {
-            let (answer, value) = Box::pin(op::extended::extended(connection, request, &controls)).await;
-            let policy_control = answer.password_control(controls.password_policy, ResponseTag::Extended);
-            let policy_control: Vec<Control<'_>> =
-                policy_control.iter().map(|(oid, value)| Control::new(oid).with_value(value)).collect();
-            respond::extended(&mut connection.output, id, &answer, value.as_deref(), &policy_control);
-            connection.must_change = connection.must_change && connection.password_is_reset();
-            connection.answered(Operation::Extended, &answer, None, |_| activity::describe(&message.request));
-            return Step::Answered;
+            (ResponseTag::Extended, Box::pin(op::extended::extended(connection, id, request, &controls)).await)
         }
     };
     let answer = advice::for_request(connection, &message.request, answer);
     conclude(connection, id, tag, &controls, &answer, || activity::describe(&message.request));
     Step::Answered
+}
+
+/// Returns the message id if a bound client has sent a search beyond the ordinary limits.
+fn long_search(
+    connection: &Connection,
+    decoded: &Result<RequestMessage<'_>, MessageError>,
+    bytes: usize,
+) -> Option<i32> {
+    match decoded {
+        Ok(message) => {
+            Some(message.id).filter(|_| bytes > limits::SEARCH_BYTES && matches!(message.request, Request::Search(_)))
+        }
+        Err(error) => match error.reply() {
+            ErrorReply::Respond {
+                message_id,
+                tag: ResponseTag::SearchDone,
+                code: ResultCode::ADMIN_LIMIT_EXCEEDED,
+            } => Some(message_id).filter(|_| !connection.is_anonymous()),
+            _ => None,
+        },
+    }
+}
+
+/// Waits for the turn of a long search, decodes it and reserves its memory.
+async fn admit_long_search<'a>(
+    connection: &mut Connection,
+    bytes: &'a [u8],
+) -> Result<Result<RequestMessage<'a>, MessageError>, Answer> {
+    // The cached view must not pin its version during the wait.
+    connection.forget_view();
+    let mut turn = connection.server.long_searches.turn(bytes.len()).await?;
+    let decoded = RequestMessage::decode(bytes, &long_search::LIMITS);
+    if let Ok(RequestMessage { request: Request::Search(search), .. }) = &decoded {
+        turn.reserve(&connection.latest(), search.filter.terms(), bytes.len())?;
+        connection.long_search = Some(turn);
+    }
+    Ok(decoded)
 }
 
 /// A write after its early checks.
@@ -153,10 +205,11 @@ impl PreparedWrite {
     /// Replicates the command and appends the response.
     pub async fn finish(self, connection: &mut Connection) {
         let answer = match self.command {
-            Ok(command) => op::write::answer_write(connection, command, &self.controls).await,
+            Ok(command) => op::write::submit(connection, self.id, command, &self.controls).await,
             Err(answer) => answer,
         };
         let answer = advice::for_target(connection, &self.dn, answer);
+        op::write::note_outcome(connection, self.id, &self.controls, &answer);
         conclude(connection, self.id, self.tag, &self.controls, &answer, || self.what.unwrap_or_default());
     }
 }
@@ -181,6 +234,11 @@ fn conclude(
 
 /// Responds to a request without performing it.
 fn refuse(connection: &mut Connection, message: &RequestMessage<'_>, answer: &Answer, wants_policy: bool) -> Step {
+    if let Some(transaction) = &mut connection.transaction
+        && message.controls.iter().any(|own| own.oid == control::TRANSACTION.as_bytes())
+    {
+        transaction.fail(Some(message.id), answer);
+    }
     if let Some(tag) = message.request.tag().response() {
         let policy_control = answer.password_control(wants_policy, tag);
         let policy_control: Vec<Control<'_>> =
@@ -191,16 +249,27 @@ fn refuse(connection: &mut Connection, message: &RequestMessage<'_>, answer: &An
     Step::Answered
 }
 
-/// Returns whether the message is an Unbind, or an Abandon of `message_id`.
-pub fn ends_operation(bytes: &[u8], message_id: i32) -> bool {
-    match RequestMessage::decode(bytes, &Limits::DEFAULT).map(|message| message.request) {
-        Ok(Request::Abandon(abandon)) => abandon.message_id == message_id,
-        Ok(Request::Unbind) => true,
-        _ => false,
-    }
+/// The effect of a request on the searches that are running.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Interruption {
+    /// The search with this message id ends without a response.
+    Abandon(i32),
+    /// The search with this message id ends with the result `canceled`.
+    Cancel(i32),
+    Unbind,
+    Bind,
 }
 
-/// Returns whether the message is a bind.
-pub fn is_bind(bytes: &[u8]) -> bool {
-    RequestMessage::decode(bytes, &Limits::DEFAULT).is_ok_and(|message| matches!(message.request, Request::Bind(_)))
+/// Returns the effect of a message on running searches, if it has one.
+pub fn interruption(bytes: &[u8]) -> Option<Interruption> {
+    let message = RequestMessage::decode(bytes, &Limits::DEFAULT).ok()?;
+    match message.request {
+        Request::Abandon(abandon) => Some(Interruption::Abandon(abandon.message_id)),
+        Request::Extended(request) if request.name == CANCEL.as_bytes() => {
+            decode_cancel(request.value?).ok().map(Interruption::Cancel)
+        }
+        Request::Unbind => Some(Interruption::Unbind),
+        Request::Bind(_) => Some(Interruption::Bind),
+        _ => None,
+    }
 }

@@ -48,7 +48,7 @@ impl ListenError {
 
 /// An open listener.
 pub struct Listening {
-    listener: LdapListener,
+    listener: Arc<LdapListener>,
     socket: Socket,
 }
 
@@ -73,15 +73,15 @@ pub async fn listen(listener: &LdapListener) -> Result<Listening, ListenError> {
         Endpoint::Ldapi(path) => listen_locally(path).await.map(Socket::Unix),
     };
     let socket = socket.map_err(|source| ListenError::new(listener, source))?;
-    Ok(Listening { listener: listener.clone(), socket })
+    Ok(Listening { listener: Arc::new(listener.clone()), socket })
 }
 
 /// Listens on a Unix socket, and first removes a stale one that a dead process has left.
 async fn listen_locally(path: &Path) -> std::io::Result<UnixListener> {
     if let Err(error) = UnixStream::connect(path).await
         && error.kind() == std::io::ErrorKind::ConnectionRefused
-// A regular file refuses connections too, and must survive a mistyped path.
-&& std::fs::metadata(path)?.file_type().is_socket()
+        // A regular file refuses connections too, and must survive a mistyped path.
+        && std::fs::metadata(path)?.file_type().is_socket()
     {
         std::fs::remove_file(path)?;
     }
@@ -132,10 +132,18 @@ async fn accept_loop(server: Arc<Server>, listening: Listening, mut stop: watch:
 
 /// Prepares a connection for its first request. Reads the PROXY header if the peer is a load
 /// balancer, and performs the TLS handshake for LDAPS.
-async fn begin(server: &Server, listener: &LdapListener, transport: Transport) -> std::io::Result<(Transport, Link)> {
+async fn begin(
+    server: &Server,
+    listener: &Arc<LdapListener>,
+    transport: Transport,
+) -> std::io::Result<(Transport, Link)> {
     let peer = transport.peer();
-    let mut link = Link::new(listener, peer);
+    let mut link = Link::new(listener.clone(), peer);
+    if let Transport::Unix(stream) = &transport {
+        link.process = stream.peer_cred().ok().map(|process| (process.uid(), process.gid()));
+    }
     let Transport::Tcp(mut stream) = transport else { return Ok((transport, link)) };
+    link.socket = stream.local_addr().ok();
     // The session batches its responses, so Nagle's algorithm would only add latency.
     stream.set_nodelay(true)?;
     rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
@@ -155,8 +163,9 @@ async fn begin(server: &Server, listener: &LdapListener, transport: Transport) -
         return Ok((Transport::Tcp(stream), link));
     }
     let tls = server.tls.as_ref().expect("the configuration refuses ldaps:// without a certificate");
-    let stream = tls.accept(stream).await?;
-    link.tls = true;
+    // The handshake needs far more memory than an open connection.
+    let (stream, channel) = Box::pin(tls.accept(stream)).await?;
+    link.tls = Some(Box::new(channel));
     Ok((Transport::Tls(Box::new(stream)), link))
 }
 

@@ -9,7 +9,9 @@
 //! * `respond` chooses the result code and encodes the response. `advice` completes refusals.
 //!
 //! `connection` holds the state of one client, and `server` the state that all clients share.
-//! `idle`, `lane`, `large` and `unsent` ration connections, processor time and memory.
+//! `transaction` and `scram` keep what spans several requests, and `pass_through` asks other
+//! servers. `idle` and `lane` ration connections and processor time. `large`, `unsent`, `held` and
+//! `long_search` ration memory.
 
 mod accounts;
 mod advice;
@@ -17,17 +19,23 @@ mod connection;
 mod controls;
 mod convert;
 mod dispatch;
+mod held;
 mod idle;
 mod lane;
 mod large;
 mod link;
 mod listener;
+mod long_search;
 mod op;
+mod pass_through;
 mod proxy;
 mod respond;
+mod scram;
 mod server;
 mod session;
+mod transaction;
 mod unsent;
 
 pub use listener::{ListenError, listen, serve};
+pub use pass_through::PassThrough;
 pub use server::{Server, ServerParts};

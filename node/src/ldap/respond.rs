@@ -11,7 +11,7 @@ use bindery_wire::error::{ErrorReply, MessageError};
 use bindery_wire::frame::FrameError;
 use bindery_wire::oid::control;
 use bindery_wire::oid::extended::START_TLS;
-use bindery_wire::response::{self, ExtendedResponse, LdapResult};
+use bindery_wire::response::{self, BindResponse, ExtendedResponse, LdapResult};
 use bindery_wire::result_code::ResultCode;
 use bindery_wire::tag::ResponseTag;
 
@@ -31,6 +31,15 @@ pub struct Answer {
     password: PasswordPolicyResponse,
     /// A policy governs the account, so a client that asks gets the control even if it is empty.
     governed: bool,
+    attached: Option<Box<Attached>>,
+}
+
+/// The parts of a response that most lack.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Attached {
+    controls: Vec<(&'static str, Vec<u8>)>,
+    /// The server's SASL credentials, or the value of an extended response.
+    value: Option<Vec<u8>>,
 }
 
 impl Answer {
@@ -42,7 +51,20 @@ impl Answer {
             referrals: Vec::new(),
             password: PasswordPolicyResponse::default(),
             governed: false,
+            attached: None,
         }
+    }
+
+    /// Adds a response control.
+    pub fn with_control(mut self, oid: &'static str, value: Vec<u8>) -> Answer {
+        self.attached.get_or_insert_default().controls.push((oid, value));
+        self
+    }
+
+    /// Sets the server's SASL credentials, or the value of an extended response.
+    pub fn with_value(mut self, value: Vec<u8>) -> Answer {
+        self.attached.get_or_insert_default().value = Some(value);
+        self
     }
 
     fn with_password_error(mut self, error: PasswordPolicyError) -> Answer {
@@ -157,8 +179,18 @@ impl Answer {
     }
 
     /// Refuses an unsupported authentication method (RFC 4511 4.2).
-    pub fn auth_method_not_supported(method: &str) -> Answer {
-        Answer::new(ResultCode::AUTH_METHOD_NOT_SUPPORTED, format!("{method} is not supported; use a simple bind"))
+    pub fn auth_method_not_supported(diagnostic: impl Into<String>) -> Answer {
+        Answer::new(ResultCode::AUTH_METHOD_NOT_SUPPORTED, diagnostic)
+    }
+
+    /// Asks a SASL client for its next message.
+    pub fn challenge(message: Vec<u8>) -> Answer {
+        Answer::new(ResultCode::SASL_BIND_IN_PROGRESS, "").with_value(message)
+    }
+
+    /// Refuses a SASL login for a reason that does not depend on the account.
+    pub fn sasl_failed(why: impl std::fmt::Display) -> Answer {
+        Answer::new(ResultCode::INVALID_CREDENTIALS, why.to_string())
     }
 
     /// Refuses a request that is well-formed but violates the protocol.
@@ -175,10 +207,44 @@ impl Answer {
         )
     }
 
-    /// Refuses a request on behalf of another user, whether or not the control is critical.
-    pub fn proxied_authorization() -> Answer {
-        let what = "proxied authorization is not supported: let the proxy bind as the user";
-        Answer::new(ResultCode::UNAVAILABLE_CRITICAL_EXTENSION, what)
+    /// Refuses a control that works only after `bindery feature raise`.
+    pub fn needs_level(what: &str, level: u32) -> Answer {
+        let why = format!("{what} needs feature level {level}: run \"bindery feature raise\"");
+        Answer::new(ResultCode::UNAVAILABLE_CRITICAL_EXTENSION, why)
+    }
+
+    /// Refuses a request on behalf of another identity (RFC 4370 6).
+    pub fn authorization_denied(diagnostic: impl Into<String>) -> Answer {
+        Answer::new(ResultCode::AUTHORIZATION_DENIED, diagnostic)
+    }
+
+    /// Reports that a write with the no-op control would have succeeded.
+    pub fn no_operation() -> Answer {
+        Answer::new(ResultCode::NO_OPERATION, "")
+    }
+
+    /// Refuses a virtual list view. Its response control has the reason.
+    pub fn list_view_error(diagnostic: impl Into<String>) -> Answer {
+        Answer::new(ResultCode::VIRTUAL_LIST_VIEW_ERROR, diagnostic)
+    }
+
+    /// Answers a Cancel whose operation is unknown or has ended (RFC 3909 2.2).
+    pub fn no_such_operation() -> Answer {
+        Answer::new(ResultCode::NO_SUCH_OPERATION, "no search with this message id is running")
+    }
+
+    pub fn cannot_cancel() -> Answer {
+        Answer::new(ResultCode::CANNOT_CANCEL, "a request cannot cancel itself")
+    }
+
+    /// Refuses a request that exceeds one of the node's limits.
+    pub fn admin_limit(diagnostic: impl Into<String>) -> Answer {
+        Answer::new(ResultCode::ADMIN_LIMIT_EXCEEDED, diagnostic)
+    }
+
+    /// Refuses a request that may succeed later.
+    pub fn busy(diagnostic: impl Into<String>) -> Answer {
+        Answer::new(ResultCode::BUSY, diagnostic)
     }
 
     /// Refuses an unknown extended operation (RFC 4511 4.12).
@@ -236,26 +302,15 @@ impl Answer {
         Answer::new(ResultCode::SYNC_REFRESH_REQUIRED, "the result has changed as a whole; search again to refresh it")
     }
 
-    pub fn no_history() -> Answer {
-        let why = "following changes needs feature level 2: run \"bindery feature raise\"";
-        Answer::new(ResultCode::UNAVAILABLE_CRITICAL_EXTENSION, why)
-    }
-
     pub fn many_followers() -> Answer {
         let why = format!("a connection can follow at most {} searches", limits::FOLLOWERS_PER_CONNECTION);
         Answer::new(ResultCode::ADMIN_LIMIT_EXCEEDED, why)
     }
 
-    /// Marks an abandoned operation in metrics and the access log. It is never sent (RFC 4511
-    /// 4.11).
-    pub fn abandoned() -> Answer {
+    /// Ends a search that the client has cancelled (RFC 3909). After an Abandon, it appears only
+    /// in metrics and the access log (RFC 4511 4.11).
+    pub fn canceled() -> Answer {
         Answer::new(ResultCode::CANCELED, "")
-    }
-
-    /// Refuses a search request that exceeds [`limits::SEARCH_BYTES`].
-    pub fn long_search() -> Answer {
-        let what = format!("a search has at most {} KiB: ask in several parts", limits::SEARCH_BYTES >> 10);
-        Answer::new(ResultCode::ADMIN_LIMIT_EXCEEDED, what)
     }
 
     /// Refuses a request that exceeds [`limits::VALUES_PER_REQUEST`].
@@ -403,13 +458,20 @@ pub fn result(out: &mut Vec<u8>, id: i32, tag: ResponseTag, answer: &Answer) {
 pub fn result_with(out: &mut Vec<u8>, id: i32, tag: ResponseTag, answer: &Answer, controls: &[Control<'_>]) {
     let referrals: Vec<&[u8]> = answer.referrals.iter().map(Vec::as_slice).collect();
     let result = borrowed(answer).with_referrals((&referrals).into());
-    response::write_result(out, id, tag, &result, controls);
-}
-
-/// Appends an extended response with a value.
-pub fn extended(out: &mut Vec<u8>, id: i32, answer: &Answer, value: Option<&[u8]>, controls: &[Control<'_>]) {
-    let response = ExtendedResponse { result: borrowed(answer), name: None, value };
-    response::write_extended_response(out, id, &response, controls);
+    let Some(Attached { controls: attached, value }) = answer.attached.as_deref() else {
+        return response::write_result(out, id, tag, &result, controls);
+    };
+    let attached = attached.iter().map(|(oid, value)| Control::new(oid).with_value(value));
+    let (controls, value): (Vec<_>, _) = (attached.chain(controls.iter().copied()).collect(), value.as_deref());
+    match tag {
+        ResponseTag::Bind => {
+            response::write_bind_response(out, id, &BindResponse { result, server_sasl_credentials: value }, &controls);
+        }
+        ResponseTag::Extended => {
+            response::write_extended_response(out, id, &ExtendedResponse { result, name: None, value }, &controls);
+        }
+        _ => response::write_result(out, id, tag, &result, &controls),
+    }
 }
 
 /// Appends the StartTLS response, which includes the operation's OID (RFC 4511 4.14.2).

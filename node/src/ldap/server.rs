@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
-use bindery_directory::ServerAttributes;
 use bindery_model::password::Scheme;
 use bindery_raft::Clock;
-use bindery_wire::oid::extended::{PASSWORD_MODIFY, START_TLS, WHO_AM_I};
-use bindery_wire::oid::feature;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::accounts::Accounts;
-use super::controls;
+use super::held::Held;
 use super::idle::IdleConnections;
 use super::lane::Lane;
 use super::large::LargeMessages;
+use super::long_search::LongSearches;
+use super::pass_through::PassThrough;
 use super::unsent::Unsent;
 use crate::host::repeats::Repeats;
 use crate::limits;
@@ -36,6 +35,11 @@ pub struct ServerParts {
     pub large_messages_bytes: u64,
     /// The memory budget for responses that slow clients have not read yet.
     pub unsent_bytes: u64,
+    /// The memory budget for [`Held`].
+    pub held_bytes: u64,
+    /// The memory that a search with a very long filter may borrow.
+    pub long_search_bytes: u64,
+    pub pass_through: Option<PassThrough>,
     /// The configuration for LDAPS and StartTLS.
     pub tls: Option<Arc<LdapTls>>,
     /// Accept passwords from other machines without TLS.
@@ -43,11 +47,6 @@ pub struct ServerParts {
     /// The clock for lockouts and password expiry.
     pub clock: Arc<dyn Clock>,
 }
-
-/// The `vendorName` in the root DSE (RFC 3045).
-const VENDOR: &str = "Bindery";
-/// The extended operations that `op::extended` implements, for the root DSE.
-const EXTENSIONS: &[&str] = &[WHO_AM_I, PASSWORD_MODIFY];
 
 /// The LDAP front end of one node.
 pub struct Server {
@@ -59,12 +58,14 @@ pub struct Server {
     pub(super) lane: Lane,
     pub(super) large: LargeMessages,
     pub(super) unsent: Unsent,
+    pub(super) held: Arc<Held>,
+    pub(super) long_searches: LongSearches,
+    pub(super) pass_through: Option<PassThrough>,
     pub(super) tls: Option<Arc<LdapTls>>,
     pub(super) insecure: bool,
     pub(super) idle: IdleConnections,
     connections: Arc<Semaphore>,
     connections_max: usize,
-    root_dse: ServerAttributes,
 }
 
 impl Server {
@@ -82,7 +83,9 @@ impl Server {
             idle: IdleConnections::default(),
             connections: Arc::new(Semaphore::new(connections)),
             connections_max: connections,
-            root_dse: server_attributes(tls.is_some()),
+            held: Held::new(parts.held_bytes),
+            long_searches: LongSearches::new(parts.long_search_bytes),
+            pass_through: parts.pass_through,
             tls,
             insecure,
         }
@@ -107,38 +110,8 @@ impl Server {
         }
     }
 
-    /// Returns the root DSE attributes that describe this server's capabilities.
-    pub(super) fn root_dse(&self) -> &ServerAttributes {
-        &self.root_dse
-    }
-
     /// Returns the scheme for hashing new passwords.
     pub(super) fn password_scheme(&self) -> Scheme {
         self.reads.latest().settings().in_force().password_scheme
     }
-}
-
-/// Lists the capabilities for the root DSE (RFC 4512 5.1). Everything listed must be implemented.
-fn server_attributes(tls: bool) -> ServerAttributes {
-    let list = |values: &[&str]| values.iter().map(|value| value.as_bytes().to_vec()).collect();
-    let mut extensions = EXTENSIONS.to_vec();
-    if tls {
-        extensions.push(START_TLS);
-    }
-    vec![
-        ("supportedLDAPVersion".to_owned(), list(&["3"])),
-        ("supportedControl".to_owned(), list(controls::SUPPORTED)),
-        ("supportedExtension".to_owned(), list(&extensions)),
-        (
-            "supportedFeatures".to_owned(),
-            list(&[
-                feature::ALL_OPERATIONAL_ATTRIBUTES,
-                feature::OBJECT_CLASS_ATTRIBUTES,
-                feature::TRUE_FALSE_FILTERS,
-                feature::MODIFY_INCREMENT,
-            ]),
-        ),
-        ("vendorName".to_owned(), list(&[VENDOR])),
-        ("vendorVersion".to_owned(), list(&[env!("CARGO_PKG_VERSION")])),
-    ]
 }

@@ -10,4 +10,4 @@ pub mod throttle;
 
 pub use flood::{Attempt, LastLogin};
 pub use log_limit::LogLimit;
-pub use pool::{LoginError, Passwords, PasswordsStopped, generate};
+pub use pool::{Lender, LoginError, Passwords, PasswordsStopped, generate};

@@ -8,12 +8,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bindery_model::password::{self, Scheme, Verdict};
+use bindery_directory::Directory;
+use bindery_model::password::{self, Scheme, ScramSecret, Verdict};
 use bindery_raft::Randomness;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::flood::{Attempt, Flood};
+use super::flood::{Attempt, Flood, Turn};
 use super::log_limit::LogLimit;
 use super::throttle::{Throttle, Throttled, source_of};
 
@@ -25,7 +26,16 @@ pub struct Passwords {
     source: Option<u64>,
 }
 
+/// Supplies the memory that a hash needs beyond one slot. Otherwise a single guess at such a hash
+/// could take all slots, and every other login would wait for it.
+pub struct Lender {
+    pub directory: Directory,
+    /// The most that all hashes together may borrow from its page cache.
+    pub bytes_max: u64,
+}
+
 struct Pool {
+    lender: Option<Lender>,
     slots: Arc<Semaphore>,
     slots_max: u32,
     /// Limits how many requests from one address may queue for slots. A host that guesses
@@ -41,8 +51,13 @@ struct Pool {
     reported: Mutex<Option<Instant>>,
 }
 
-/// The permits that a hash holds.
-type Permits = (Option<OwnedSemaphorePermit>, OwnedSemaphorePermit);
+/// What a hash holds while it runs.
+struct Permits {
+    _bucket: Option<OwnedSemaphorePermit>,
+    _slots: OwnedSemaphorePermit,
+    /// The memory to borrow, and from where.
+    loan: Option<(usize, Directory)>,
+}
 
 /// The password was not hashed or verified because the node is stopping.
 #[derive(Debug, thiserror::Error)]
@@ -70,11 +85,12 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 impl Passwords {
     /// Creates a pool that runs at most `slots` slow hashes concurrently. Each argon2id hash takes
     /// about 19 MiB of the memory budget.
-    pub fn new(slots: usize, randomness: Arc<dyn Randomness>) -> Passwords {
+    pub fn new(slots: usize, lender: Option<Lender>, randomness: Arc<dyn Randomness>) -> Passwords {
         let slots = slots.clamp(1, 1 << 16);
         let mut seed = [0; 8];
         randomness.fill(&mut seed);
         let pool = Pool {
+            lender,
             slots: Arc::new(Semaphore::new(slots)),
             slots_max: u32::try_from(slots).expect("at most 2^16"),
             buckets: (0..BUCKETS).map(|_| Arc::new(Semaphore::new(slots))).collect(),
@@ -157,17 +173,44 @@ impl Passwords {
         let work = move || {
             let began = Instant::now();
             let is_right = any_matches(&stored, &clear) && is_open;
-            // The pace of the lane must not reveal an outcome that the throttle holds back.
-            if is_right && !pool.throttle.delays(attempt.account, attempt.source) {
-                pool.flood.pass(turn);
-            } else {
-                let is_needed = pool.needed.lock().is_some_and(|at| at.elapsed() < NEEDED_FOR);
-                let blocked = if is_needed && slots >= pool.slots_max { slots } else { 0 };
-                pool.flood.rest(turn, &attempt, began.elapsed(), blocked);
-            }
+            let is_needed = pool.needed.lock().is_some_and(|at| at.elapsed() < NEEDED_FOR);
+            let blocked = if is_needed && slots >= pool.slots_max { slots } else { 0 };
+            pool.end_turn(turn, &attempt, is_right, (began.elapsed(), blocked));
             is_right
         };
         Ok(run(permits, work).await?)
+    }
+
+    /// Works like [`Passwords::verify_login`] where `is_right` decides without a hash of this
+    /// node's. `None` means that it could not.
+    pub async fn pace_login(
+        &self,
+        attempt: Attempt,
+        throttles: &(impl Fn() -> bool + Sync),
+        is_right: impl Future<Output = Option<bool>>,
+    ) -> Result<Option<bool>, LoginError> {
+        let mut turn = None;
+        if self.pool.flood.suspects(&attempt) && throttles() {
+            self.pool.report(attempt.source);
+            turn = Some(self.pool.flood.turn(&attempt).await?);
+        }
+        let is_right = is_right.await;
+        match (turn, is_right) {
+            (Some(turn), Some(is_right)) => self.pool.end_turn(turn, &attempt, is_right, (Duration::ZERO, 0)),
+            (None, Some(false)) => self.pool.flood.failed(&attempt, Duration::ZERO),
+            _ => {}
+        }
+        Ok(is_right)
+    }
+
+    /// Derives the SCRAM secret of a password that is stored in clear text.
+    pub async fn derive(
+        &self,
+        clear: Vec<u8>,
+        salt: Vec<u8>,
+        iterations: u32,
+    ) -> Result<ScramSecret, PasswordsStopped> {
+        run(self.pool.reserve(self.source, 1).await?, move || ScramSecret::derive(&clear, &salt, iterations)).await
     }
 
     /// Records a successful login, so that the next one like it bypasses the slow lane.
@@ -204,8 +247,22 @@ impl Pool {
             Some(bucket) => Some(bucket.acquire_owned().await.map_err(|_| PasswordsStopped)?),
             None => None,
         };
-        let slots = self.slots.clone().acquire_many_owned(slots.min(self.slots_max)).await;
-        Ok((bucket, slots.map_err(|_| PasswordsStopped)?))
+        let beyond_bytes = u64::from(slots.saturating_sub(1)) * u64::from(Scheme::Argon2id.cost_kib()) * 1024;
+        let can_lend = |lender: &&Lender| (1..=lender.bytes_max / u64::from(self.slots_max)).contains(&beyond_bytes);
+        let loan =
+            self.lender.as_ref().filter(can_lend).map(|lender| (beyond_bytes as usize, lender.directory.clone()));
+        let slots = self.slots.clone().acquire_many_owned(if loan.is_some() { 1 } else { slots.min(self.slots_max) });
+        Ok(Permits { _bucket: bucket, _slots: slots.await.map_err(|_| PasswordsStopped)?, loan })
+    }
+
+    /// See [`Flood::rest`] for `took` and `blocked`.
+    fn end_turn(&self, turn: Turn, attempt: &Attempt, is_right: bool, (took, blocked): (Duration, u32)) {
+        // The pace of the lane must not reveal an outcome that the throttle holds back.
+        if is_right && !self.throttle.delays(attempt.account, attempt.source) {
+            self.flood.pass(turn);
+        } else {
+            self.flood.rest(turn, attempt, took, blocked);
+        }
     }
 
     fn report(&self, source: u64) {
@@ -228,7 +285,8 @@ async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, PasswordsStopped> {
     let work = move || {
-        let _permits = permits;
+        let permits = permits;
+        let _loan = permits.loan.as_ref().and_then(|(bytes, directory)| directory.view().store().lend(*bytes));
         work()
     };
     tokio::task::spawn_blocking(work).await.map_err(|_| PasswordsStopped)
@@ -265,7 +323,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_cancelled_hash_keeps_its_slot_until_it_ends() {
-        let pool = Passwords::new(1, Arc::new(bindery_raft::SystemRandomness)).pool;
+        let pool = Passwords::new(1, None, Arc::new(bindery_raft::SystemRandomness)).pool;
         let (finish, finished) = std::sync::mpsc::channel::<()>();
         assert!(run(pool.reserve(None, 1).await.unwrap(), move || finished.recv()).now_or_never().is_none());
         assert_eq!(pool.slots.available_permits(), 0);

@@ -12,6 +12,7 @@ use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier}
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::server::TlsStream;
 
+use super::channel::{self, Channel};
 use super::reload::Reloading;
 use crate::config::tls::LdapTlsFiles;
 use crate::host::secrets;
@@ -20,6 +21,7 @@ use crate::limits;
 struct State {
     server: Arc<ServerConfig>,
     expires_unix_s: i64,
+    certificate_hash: Arc<[u8]>,
 }
 
 pub struct LdapTls(Reloading<State>);
@@ -40,10 +42,14 @@ impl LdapTls {
     }
 
     /// Performs the server's side of the handshake with the current certificate.
-    pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        let acceptor = TlsAcceptor::from(self.0.current().server.clone());
+    pub async fn accept(&self, stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Channel)> {
+        let state = self.0.current();
+        let acceptor = TlsAcceptor::from(state.server.clone());
         let handshake = tokio::time::timeout(limits::HANDSHAKE, acceptor.accept(stream)).await;
-        handshake.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out")))
+        let stream =
+            handshake.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))??;
+        let channel = Channel::new(stream.get_ref().1, state.certificate_hash.clone());
+        Ok((stream, channel))
     }
 }
 
@@ -53,6 +59,7 @@ fn make(files: &LdapTlsFiles) -> Result<State, TlsError> {
         tracing::warn!("ldap.tls.key: {warning}");
     }
     let expires_unix_s = expiry_unix_s(&pair.chain[0]).map_err(|why| TlsError::new(&files.cert, why))?;
+    let certificate_hash = channel::certificate_hash(&pair.chain[0]).into();
     let unusable = |error: &dyn std::fmt::Display| {
         TlsError::new(&files.cert, format!("{error} (with the key {})", files.key.display()))
     };
@@ -63,6 +70,7 @@ fn make(files: &LdapTlsFiles) -> Result<State, TlsError> {
         None => server.with_no_client_auth(),
         Some(path) => {
             let verifier = WebPkiClientVerifier::builder_with_provider(Authorities::read(path)?.0, provider());
+            let verifier = if files.client_cert_optional { verifier.allow_unauthenticated() } else { verifier };
             server.with_client_cert_verifier(verifier.build().map_err(|error| TlsError::new(path, error))?)
         }
     };
@@ -71,5 +79,5 @@ fn make(files: &LdapTlsFiles) -> Result<State, TlsError> {
     server.ticketer = Ticketer::new().map_err(|error| unusable(&error))?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 1;
-    Ok(State { server: Arc::new(server), expires_unix_s })
+    Ok(State { server: Arc::new(server), expires_unix_s, certificate_hash })
 }

@@ -6,6 +6,7 @@
 //! `local_user` protects a loopback cluster that runs without TLS.
 
 mod certificates;
+mod channel;
 mod cluster;
 mod ldap;
 pub mod local_user;
@@ -16,6 +17,7 @@ pub mod severable;
 mod watch;
 
 pub use certificates::Certificates;
+pub use channel::Channel;
 pub use ldap::LdapTls;
 pub use network::{NodeNetwork, Protection};
 pub use watch::watch;

@@ -1,5 +1,6 @@
 //! The write transaction.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::btree::cursor::Cursor;
@@ -24,12 +25,20 @@ pub struct WriteTxn {
     /// Set when a call has failed partway, which may have left the trees inconsistent.
     failed: bool,
     committed: bool,
+    undo: Option<Undo>,
+}
+
+/// What the records that have changed since a savepoint held before it.
+#[derive(Default)]
+struct Undo {
+    records: BTreeMap<(TreeId, Vec<u8>), Option<Vec<u8>>>,
+    bytes: usize,
 }
 
 impl WriteTxn {
     pub(crate) fn new(shared: Arc<Shared>, generation: u64, roots: Vec<TreeRoot>) -> WriteTxn {
         let pages = TxnPages::new(shared, generation);
-        WriteTxn { pages, roots, run: insert::Run::default(), failed: false, committed: false }
+        WriteTxn { pages, roots, run: insert::Run::default(), failed: false, committed: false, undo: None }
     }
 
     fn find(&self, tree: TreeId) -> Result<usize, usize> {
@@ -99,7 +108,49 @@ impl WriteTxn {
         if self.find(tree).is_err() && self.roots.len() >= MAX_TREES {
             return Err(StoreError::TooManyTrees);
         }
+        self.remember(tree, key)?;
         self.change(|txn| txn.put_checked(tree, key, value))
+    }
+
+    /// Sets a savepoint. From now on, the transaction keeps a copy of each record that it replaces
+    /// or deletes. Savepoints do not nest, and [`Self::delete_tree`] is not allowed under one.
+    pub fn save_point(&mut self) {
+        assert!(self.undo.replace(Undo::default()).is_none(), "savepoints do not nest");
+    }
+
+    /// Returns the size of the keys and values kept since the savepoint.
+    pub fn undo_bytes(&self) -> usize {
+        self.undo.as_ref().map_or(0, |undo| undo.bytes)
+    }
+
+    /// Keeps the changes since the savepoint, and drops it.
+    pub fn release_point(&mut self) {
+        self.undo = None;
+    }
+
+    /// Restores the records and digests of the savepoint, and drops it.
+    pub fn roll_back(&mut self) -> Result<(), StoreError> {
+        for ((tree, key), value) in self.undo.take().expect("a savepoint is set").records {
+            match value {
+                Some(value) => self.put(tree, &key, &value)?,
+                None => drop(self.delete(tree, &key)?),
+            }
+        }
+        Ok(())
+    }
+
+    fn remember(&mut self, tree: TreeId, key: &[u8]) -> Result<(), StoreError> {
+        let Some(undo) = &self.undo else { return Ok(()) };
+        let place = (tree, key.to_vec());
+        if undo.records.contains_key(&place) {
+            return Ok(());
+        }
+        let value = self.get_vec(tree, key)?;
+        if let Some(undo) = &mut self.undo {
+            undo.bytes += key.len() + value.as_ref().map_or(0, Vec::len);
+            undo.records.insert(place, value);
+        }
+        Ok(())
     }
 
     fn put_checked(&mut self, tree: TreeId, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
@@ -136,6 +187,7 @@ impl WriteTxn {
         if !search::contains(self.pages.cache(), self.root(tree), key)? {
             return Ok(false);
         }
+        self.remember(tree, key)?;
         self.change(|txn| {
             let index = txn.find(tree).map_err(|_| StoreError::TxnFailed)?;
             let (old, left) = remove::remove(&mut txn.pages, &mut txn.roots[index], key)?;
@@ -154,6 +206,7 @@ impl WriteTxn {
     /// Removes a whole tree, if it exists. This reads the inner nodes, but reads the leaves only
     /// if the tree has values outside them.
     pub fn delete_tree(&mut self, tree: TreeId) -> Result<(), StoreError> {
+        assert!(self.undo.is_none(), "a savepoint cannot restore a whole tree");
         let Ok(index) = self.find(tree) else { return self.usable() };
         self.change(|txn| {
             let root = txn.roots.remove(index);

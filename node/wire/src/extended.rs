@@ -129,11 +129,22 @@ pub fn decode_transaction_end_response(value: &[u8]) -> Result<Option<i32>, Deco
     })
 }
 
-/// Appends txnEndRes (RFC 5805), without updatesControls.
-pub fn write_transaction_end_response(out: &mut Vec<u8>, failed_message_id: Option<i32>) {
+/// Appends txnEndRes (RFC 5805). `updates` has the message IDs and the encoded response controls
+/// of the updates that have any.
+pub fn write_transaction_end_response(out: &mut Vec<u8>, failed_message_id: Option<i32>, updates: &[(i32, Vec<u8>)]) {
     write::put_constructed(out, SEQUENCE, |out| {
         if let Some(id) = failed_message_id {
             write::put_integer(out, id.into());
+        }
+        if !updates.is_empty() {
+            write::put_constructed(out, SEQUENCE, |out| {
+                for (id, controls) in updates {
+                    write::put_constructed(out, SEQUENCE, |out| {
+                        write::put_integer(out, (*id).into());
+                        write::put_tlv(out, SEQUENCE, controls);
+                    });
+                }
+            });
         }
     });
 }

@@ -292,6 +292,16 @@ impl<'a> Filter<'a> {
         Ok(members)
     }
 
+    /// Returns the number of nodes, including substring pieces.
+    pub fn terms(&self) -> usize {
+        1 + match self {
+            Filter::And(members) | Filter::Or(members) => members.iter().map(Filter::terms).sum(),
+            Filter::Not(inner) => inner.terms(),
+            Filter::Substrings(substrings) => substrings.pieces.len(),
+            _ => 0,
+        }
+    }
+
     /// Appends the filter.
     pub fn write(&self, out: &mut Vec<u8>) {
         let set = |out: &mut Vec<u8>, tag, members: &[Filter<'_>]| {

@@ -2,12 +2,13 @@
 
 /// Hard cap on [`Limits::filter_depth`]. The decoder and all later stages recurse into filters,
 /// using a few hundred bytes of stack per level.
-pub const MAX_FILTER_DEPTH: usize = 512;
+pub const MAX_FILTER_DEPTH: usize = 1000;
 
 /// Maximum element counts. The decoder checks them before it allocates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Levels of AND, OR and NOT, capped at [`MAX_FILTER_DEPTH`]. Real filters have fewer than 10.
+    /// Levels of AND, OR and NOT, capped at [`MAX_FILTER_DEPTH`]. Programs that join terms two
+    /// at a time need many, and slapd allows 1,000.
     pub filter_depth: usize,
     /// Nodes per filter, including substring pieces. SSSD and mail gateways send up to about
     /// 1,000.
@@ -26,7 +27,7 @@ pub struct Limits {
 
 impl Limits {
     pub const DEFAULT: Limits = Limits {
-        filter_depth: 64,
+        filter_depth: MAX_FILTER_DEPTH,
         filter_terms: 10_000,
         controls: 64,
         selectors: 10_000,

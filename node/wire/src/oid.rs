@@ -56,6 +56,10 @@ pub mod control {
     pub const PERMISSIVE_MODIFY: &str = "1.2.840.113556.1.4.1413";
     /// Relax rules (draft-zeilenga-ldap-relax).
     pub const RELAX_RULES: &str = "1.3.6.1.4.1.4203.666.5.12";
+    /// No-op, as OpenLDAP numbers it (draft-zeilenga-ldap-noop).
+    pub const NO_OP: &str = "1.3.6.1.4.1.4203.666.5.2";
+    /// No-op, as UnboundID's SDK and OpenDJ number it.
+    pub const NO_OP_DRAFT: &str = "1.3.6.1.4.1.4203.1.10.2";
     /// Dereference (draft-masarati-ldap-deref).
     pub const DEREFERENCE: &str = "1.3.6.1.4.1.4203.666.5.16";
     /// Get effective rights (draft-ietf-ldapext-acl-model).
@@ -104,6 +108,9 @@ pub mod feature {
     pub const OBJECT_CLASS_ATTRIBUTES: &str = "1.3.6.1.4.1.4203.1.5.2";
     /// Absolute true and false filters (RFC 4526).
     pub const TRUE_FALSE_FILTERS: &str = "1.3.6.1.4.1.4203.1.5.3";
+    /// Language tags and language ranges (RFC 3866).
+    pub const LANGUAGE_TAGS: &str = "1.3.6.1.4.1.4203.1.5.4";
+    pub const LANGUAGE_RANGES: &str = "1.3.6.1.4.1.4203.1.5.5";
     /// Modify-increment (RFC 4525).
     pub const MODIFY_INCREMENT: &str = "1.3.6.1.1.14";
 }

@@ -86,6 +86,8 @@ codes! {
     AUTHORIZATION_DENIED = 123, "authorizationDenied";
     /// RFC 4533.
     SYNC_REFRESH_REQUIRED = 4096, "e-syncRefreshRequired";
+    /// draft-zeilenga-ldap-noop, with OpenLDAP's number.
+    NO_OPERATION = 16654, "noOperation";
 }
 
 impl fmt::Display for ResultCode {

@@ -360,7 +360,7 @@ proptest! {
         extended::write_password_modify_response(&mut out, user.as_deref());
         prop_assert_eq!(extended::decode_password_modify_response(&out), Ok(user.as_deref()));
         out.clear();
-        extended::write_transaction_end_response(&mut out, flag.then_some(number));
+        extended::write_transaction_end_response(&mut out, flag.then_some(number), &[]);
         prop_assert_eq!(extended::decode_transaction_end_response(&out), Ok(flag.then_some(number)));
     }
 }

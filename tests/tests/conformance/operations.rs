@@ -399,15 +399,6 @@ fn rfc4511_4_5_1_5_a_time_limit_ends_a_search_for_large_entries() {
 }
 
 #[test]
-fn an_oversized_search_is_refused() {
-    let (mut client, base) = place("Long");
-    let filter = format!("(|{})", "(title=a title that nobody has)".repeat(9_000));
-    let found = client.search(&search(&base, &filter)).expect("a connection");
-    assert_eq!((found.outcome.code, found.entries.len()), (11, 0));
-    assert_eq!(client.search(&search(&base, "(title=x)")).expect("a connection").outcome.code, 0);
-}
-
-#[test]
 fn rfc6171_dont_use_copy_is_honoured() {
     let (mut client, base) = place("Copy");
     let dn = person(&mut client, &base, "copy", &[]);

@@ -16,6 +16,7 @@ use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{Node, ProcessCluster, SUFFIX, binary, stop_equal};
 use bindery_wire::control::sync::{EntryState, SyncMode};
+use bindery_wire::oid::control::NO_OP;
 use bindery_wire::request::ChangeOperation::{Add, Delete};
 
 use crate::driver::{Driver, insist, send, with_stale_member_of};
@@ -91,7 +92,13 @@ fn check_before_and_after_the_raise(mut driver: Driver) {
     let id = follower.sync(&all, SyncMode::RefreshOnly);
     follower.expect(id, [Event::Done(12)]);
 
+    // A no-op that a node ignored would be a real change, so it is refused even if not critical.
+    let no_op = || admin(node).asking(NO_OP).delete(WITNESS).unwrap().code;
+    let shown = || node.admin_ok(&["schema", "show", "pwdUseCheckModule"]);
+    assert!(no_op() == 12 && shown().contains("4754.1.99.2"), "{}", shown());
+
     node.admin_ok(&["feature", "raise"]);
+    assert!(no_op() == 16654 && shown().contains("4754.1.99.3"), "{}", shown());
     let id = follower.sync(&all, SyncMode::RefreshOnly);
     assert_eq!(follower.refresh(id), (driver.model.entries.len(), Event::PresentPhaseDone));
     driver.change(&Change::Delete(WITNESS.into()));

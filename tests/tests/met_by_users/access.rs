@@ -2,8 +2,9 @@
 
 use std::process::Output;
 
-use bindery_tests::client::{Client, search};
+use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::process::{ADMIN_DN, Node, ProcessCluster, SUFFIX};
+use bindery_wire::oid::control::{PROXIED_AUTHORIZATION, PROXIED_AUTHORIZATION_V1};
 
 use crate::support::*;
 
@@ -120,9 +121,8 @@ fn u42_add_content_acl_is_enforced() {
 
 #[test]
 fn u43_until_the_imported_rules_are_in_place_only_the_administrator_has_access() {
-    let unsupported = format!(
-        "{HIDE_PASSWORDS}access to attrs=sn by peername.ip=127.0.0.9 read\naccess to * by set=this/manager read\n"
-    );
+    let unsupported =
+        format!("{HIDE_PASSWORDS}access to attrs=sn by domain=example.com read\naccess to * by dynacl/aci read\n");
     // The cluster refuses the second list, although each of its rules is supported.
     for rules in [&unsupported, "access to * by * read\n"] {
         let cluster = ProcessCluster::start(single());
@@ -144,12 +144,14 @@ fn u43_until_the_imported_rules_are_in_place_only_the_administrator_has_access()
 }
 
 #[test]
-fn u61_proxied_authorization_is_refused_even_if_it_is_not_critical() {
+fn u61_proxied_authorization_applies_even_if_it_is_not_critical() {
     let cluster = loaded(single(), &people(1));
-    for oid in ["2.16.840.1.113730.3.4.18", "2.16.840.1.113730.3.4.12"] {
-        let mut proxy = Client::bound(cluster.nodes[0].ldap, ADMIN_DN, "secret").unwrap().asking(oid);
-        assert_eq!(listed(&mut proxy, 0), (0, 12));
-        proxy.delete(&dn("u0")).unwrap().is(12);
+    let mut proxy = Client::bound(cluster.nodes[0].ldap, ADMIN_DN, "secret").unwrap();
+    let user = [Asked { critical: false, ..Asked::new(PROXIED_AUTHORIZATION, |out| out.extend(b"u:u0")) }];
+    proxy.with(&user, |proxy| proxy.delete(&dn("u0"))).is(50);
+    for oid in [PROXIED_AUTHORIZATION, PROXIED_AUTHORIZATION_V1] {
+        proxy = proxy.asking(oid);
+        proxy.delete(&dn("u0")).unwrap().is(2);
     }
 }
 

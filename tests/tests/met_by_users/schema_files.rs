@@ -36,15 +36,15 @@ fn u05_the_import_warns_about_pass_through_passwords() {
 
 #[test]
 fn u09_an_unsupported_set_is_called_a_set() {
-    let open = open_items(&import(&[("conf", b"access to * by set=this/manager read\n")]).0);
-    has(&open, "the only set that is supported");
+    let open = open_items(&import(&[("conf", b"access to * by set=[ldap:///o=x??sub]/cn read\n")]).0);
+    has(&open, "set");
     assert!(!open.contains("connection"), "{open}");
 }
 
 #[test]
 fn u50_directives_that_bindery_does_not_honour_need_review() {
-    let open = open_items(&import(&[("conf", b"password-hash {SSHA512}\nlastmod off\nidletimeout 30\n")]).0);
-    ["password.scheme {SSHA512}", "lastmod: ", "idletimeout: "].iter().for_each(|part| has(&open, part));
+    let open = open_items(&import(&[("conf", b"password-hash {NS-MTA-MD5}\nlastmod off\nidletimeout 30\n")]).0);
+    ["password-hash: ", "lastmod: ", "idletimeout: "].iter().for_each(|part| has(&open, part));
     assert_eq!(open_items(&import(&[("conf", b"password-hash {ARGON2}\nlastmod on\nidletimeout 0\n")]).0), "");
 }
 

@@ -1,65 +1,39 @@
 //! Evaluates the access rules for one request.
+//!
+//! Only the rules that match an entry are looked at, and only the conditions that they reach.
 
-use super::compiled::lists_urls;
-use super::compiled::{AccessRules, EVERYTHING, NameTest, Table, TestedName, WhoTest};
+use super::client::{Client, Lookup, Matched, Subject};
+use super::compiled::{AccessRules, Plain, Verdict};
+use super::condition::WhoTest;
+use super::covered::Item;
 use super::dependence::Dependence;
 use super::identity::Identity;
+use super::name::TestedName;
 use super::rights::Rights;
-use super::rule::Style;
+use super::rule::Who;
+use super::table::{EVERYTHING, Table};
 use crate::error::DirectoryError;
-use crate::groups::{GroupCache, GroupRules, GroupSource, Groups, Member, Repair, Visibility, WithGroups};
-use crate::tree::dit::{self, Resolved};
-use crate::tree::full_entry;
-use crate::tree::naming_context::NamingContext;
+use crate::groups::Visibility;
 use crate::tree::records::Records;
-use bindery_model::dn::{Dn, NormDn};
+use bindery_model::dn::NormDn;
 use bindery_model::entry::AttributeDescription;
-use bindery_model::filter::{Assertion, EntryValues, Filter, ResolvedFilter, Tri};
-use bindery_model::schema::{AttrId, Schema};
-use regex::Captures;
-use std::cell::{OnceCell, RefCell};
+use bindery_model::filter::Tri;
+use bindery_model::schema::AttrId;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::Rc;
 
 /// The maximum number of tables cached per request. Most requests need only a few.
 const CACHED_TABLES_MAX: usize = 64;
 
-/// The version of the directory in which DNs and groups are looked up.
-pub(crate) struct Lookup<'a, R> {
-    pub(crate) records: &'a R,
-    pub(crate) schema: &'a Schema,
-    pub(crate) contexts: &'a [NamingContext],
-    pub(crate) repairs: &'a [Repair],
-    /// Set if the rules depend on computed membership.
-    pub(crate) groups: Option<GroupSource<'a, R>>,
-}
-
-/// The entry that the rules are applied to.
-pub(crate) type Subject<'s> = Member<'s>;
-
 /// Computes one client's rights on entries, and caches them for the duration of a request.
 pub(crate) struct Asker<'a, R> {
     rules: &'a AccessRules,
-    identity: &'a Identity,
-    lookup: Lookup<'a, R>,
-    /// Computed on first use, since simple rules do not need it.
-    known: OnceCell<Known>,
-    tables: RefCell<Vec<Kind>>,
-    group_cache: GroupCache,
-}
-
-/// The facts about the client that do not depend on the entry.
-struct Known {
-    name: TestedName,
-    /// The result of each condition in the rules. Conditions that depend on the entry are false.
-    who: Vec<bool>,
-}
-
-/// The cached table for all entries that match the same rules and satisfy the same conditions.
-struct Kind {
-    applies: Vec<bool>,
-    who: Vec<bool>,
-    table: Rc<Table>,
+    client: Client<'a, R>,
+    /// The results of the conditions that read the store but do not depend on the entry.
+    known: RefCell<BTreeMap<usize, Option<bool>>>,
+    tables: RefCell<Vec<(Vec<Verdict>, Rc<Table>)>>,
 }
 
 /// The client's rights on one entry.
@@ -81,59 +55,67 @@ impl Deref for Granted<'_> {
 
 impl<'a, R: Records> Asker<'a, R> {
     pub(crate) fn new(rules: &'a AccessRules, identity: &'a Identity, lookup: Lookup<'a, R>) -> Asker<'a, R> {
-        Asker {
-            rules,
-            identity,
-            lookup,
-            known: OnceCell::new(),
-            tables: RefCell::default(),
-            group_cache: GroupCache::default(),
-        }
+        let client = Client::new(identity, lookup, rules.by_text);
+        Asker { rules, client, known: RefCell::default(), tables: RefCell::default() }
     }
 
     pub(crate) fn identity(&self) -> &'a Identity {
-        self.identity
+        self.client.identity
     }
 
     pub(crate) fn dependence(&self) -> Result<Dependence<'a>, DirectoryError> {
-        Ok(if self.fixed(None).is_some() {
-            Dependence::default()
-        } else {
-            Dependence::of(self.rules, &self.known()?.who)
-        })
-    }
-
-    /// The rules see every membership, whatever the client may read.
-    fn groups(&self) -> Option<Groups<'_, R>> {
-        self.lookup.groups.clone().map(|source| Groups::new(source, &self.group_cache, None))
-    }
-
-    /// Returns a precomputed table if the rights depend only on the entry's id.
-    fn fixed(&self, id: Option<u64>) -> Option<&'a Table> {
-        if *self.identity == Identity::Admin {
-            return Some(&EVERYTHING);
+        if self.fixed(None, self.rules.plain()).is_some() {
+            return Ok(Dependence::default());
         }
-        let plain = self.rules.plain.as_ref()?;
-        Some(match self.identity {
-            Identity::User { id: own, .. } if id == Some(*own) => &plain.own,
-            Identity::User { .. } => &plain.other,
-            _ => &plain.anonymous,
-        })
+        let holds = (0..self.rules.who.len()).map(|test| Ok(self.holds(test, None)? == Some(true)));
+        Ok(Dependence::of(self.rules, &holds.collect::<Result<Vec<_>, DirectoryError>>()?))
+    }
+
+    /// Picks the client's table for entry `id` from precomputed ones.
+    fn fixed(&self, id: Option<u64>, tables: Option<&'a Plain>) -> Option<Granted<'a>> {
+        Some(Granted::Fixed(match self.identity() {
+            Identity::Admin => &EVERYTHING,
+            Identity::User { id: own, .. } if id == Some(*own) => &tables?.own,
+            Identity::User { .. } => &tables?.other,
+            Identity::Anonymous => &tables?.anonymous,
+            Identity::External { .. } => return None,
+        }))
     }
 
     /// Returns the client's rights on an entry.
     pub(crate) fn on(&self, subject: &Subject<'_>) -> Result<Granted<'a>, DirectoryError> {
-        match self.fixed(subject.id) {
-            Some(table) => Ok(Granted::Fixed(table)),
-            None => self.looked_up(subject, |applies, who| self.made(applies, who)).map(Granted::Made),
+        match self.fixed(subject.id, self.rules.plain()) {
+            Some(table) => Ok(table),
+            None => Ok(Granted::Made(self.made(self.verdicts(subject)?))),
         }
     }
 
     /// Returns the client's rights on entry `id`, which must exist.
     pub(crate) fn on_id(&self, id: u64) -> Result<Granted<'a>, DirectoryError> {
-        match self.fixed(Some(id)) {
-            Some(table) => Ok(Granted::Fixed(table)),
-            None => self.with_stored(id, |subject| self.on(subject)),
+        match self.fixed(Some(id), self.rules.plain()) {
+            Some(table) => Ok(table),
+            None => self.client.with_stored(id, |subject| self.on(subject)),
+        }
+    }
+
+    /// Works like [`Self::on_id`], but need not read an entry that no rule selects by its `name`.
+    pub(crate) fn on_named(&self, id: u64, name: &NormDn) -> Result<Granted<'a>, DirectoryError> {
+        let tables =
+            self.rules.general.as_ref().filter(|_| self.rules.by_name && self.rules.targets.ignore(name, false));
+        self.fixed(Some(id), tables).map_or_else(|| self.on_id(id), Ok)
+    }
+
+    /// Works like [`Self::on`], but need not know the entry's DN if no rule selects children of
+    /// `parent`. That returns `None` for the root.
+    pub(crate) fn on_child<'n>(
+        &self,
+        subject: &Subject<'_>,
+        parent: impl FnOnce() -> Result<Option<&'n NormDn>, DirectoryError>,
+    ) -> Result<Granted<'a>, DirectoryError> {
+        match self.fixed(subject.id, self.rules.general.as_ref()) {
+            Some(table) if !self.rules.by_name || *self.identity() == Identity::Admin => Ok(table),
+            Some(table) if parent()?.is_some_and(|parent| self.rules.targets.ignore(parent, true)) => Ok(table),
+            _ => self.on(subject),
         }
     }
 
@@ -144,228 +126,130 @@ impl<'a, R: Records> Asker<'a, R> {
         id: u64,
         attribute: Option<&AttributeDescription>,
     ) -> Result<Option<String>, DirectoryError> {
-        self.with_stored(id, |subject| {
-            self.looked_up(subject, |applies, who| self.rules.deciding(attribute, &applies, &who).map(str::to_owned))
-        })
+        let verdicts = self.client.with_stored(id, |subject| self.verdicts(subject))?;
+        let (_, rule) = self.rules.decide(attribute.map_or(Item::Entry, Item::Described), &verdicts);
+        Ok(rule.map(|rule| rule.text.clone()))
     }
 
-    fn with_stored<T>(
-        &self,
-        id: u64,
-        read: impl FnOnce(&Subject<'_>) -> Result<T, DirectoryError>,
-    ) -> Result<T, DirectoryError> {
-        let records = self.lookup.records;
-        let dn = || Ok(dit::dn_text(records, id)?.unwrap_or_default());
-        full_entry::read(records, self.lookup.schema, id, |values| read(&Subject { id: Some(id), dn: &dn, values }))
-    }
-
-    fn made(&self, applies: Vec<bool>, who: Vec<bool>) -> Rc<Table> {
+    fn made(&self, verdicts: Vec<Verdict>) -> Rc<Table> {
         let mut tables = self.tables.borrow_mut();
         // Search backwards, since the newest table is the most likely to match.
-        if let Some(kind) = tables.iter().rev().find(|kind| kind.applies == applies && kind.who == who) {
-            return Rc::clone(&kind.table);
+        if let Some((_, table)) = tables.iter().rev().find(|(own, _)| *own == verdicts) {
+            return Rc::clone(table);
         }
         if tables.len() == CACHED_TABLES_MAX {
             tables.clear();
         }
-        let table = Rc::new(self.rules.table(&applies, &who));
-        tables.push(Kind { applies, who, table: Rc::clone(&table) });
+        let table = Rc::new(self.rules.table(&verdicts, || self.client.name().map(|name| name.norm.clone())));
+        tables.push((verdicts, Rc::clone(&table)));
         table
     }
 
-    /// Determines which rules match an entry and which conditions hold, and passes both to `then`.
-    fn looked_up<T>(
-        &self,
-        subject: &Subject<'_>,
-        then: impl FnOnce(Vec<bool>, Vec<bool>) -> T,
-    ) -> Result<T, DirectoryError> {
-        let schema = self.lookup.schema;
-        let by_name = self.rules.rules.iter().any(|rule| rule.name.is_some());
+    /// Evaluates the rules that match an entry.
+    fn verdicts(&self, subject: &Subject<'_>) -> Result<Vec<Verdict>, DirectoryError> {
+        let schema = self.client.lookup.schema;
         // The DN is stored or about to be, so it is known to be valid.
-        let name = if by_name { self.rules.tested_name(&(subject.dn)()?, schema) } else { TestedName::default() };
-        let select = |values: &dyn EntryValues| -> Vec<bool> {
-            let applies = self.rules.rules.iter().map(|rule| {
-                rule.name.as_ref().is_none_or(|test| test.matches(&name))
-                    && rule.filter.as_ref().is_none_or(|filter| filter.evaluate(schema, values) == Tri::True)
-            });
-            applies.collect()
-        };
-        let applies = match self.groups() {
-            Some(groups) => WithGroups::run(&groups, subject, subject.values, select)?,
-            None => select(subject.values),
-        };
-        let known = self.known()?;
-        let mut who = known.who.clone();
-        for (test, holds) in self.rules.who.iter().zip(&mut who).filter(|(test, _)| test.is_of_entry()) {
-            *holds = self.holds_of(test, known, subject, &applies, &name.text)?;
-        }
-        Ok(then(applies, who))
-    }
-
-    fn known(&self) -> Result<&Known, DirectoryError> {
-        if self.known.get().is_none() {
-            let _ = self.known.set(self.know()?);
-        }
-        Ok(self.known.get().expect("it has just been made"))
-    }
-
-    fn know(&self) -> Result<Known, DirectoryError> {
-        let Identity::User { dn, .. } = self.identity else {
-            let who = self.rules.who.iter().map(|test| matches!(test, WhoTest::Anonymous)).collect();
-            return Ok(Known { name: TestedName::default(), who });
-        };
-        let name = self.rules.tested_name(dn, self.lookup.schema);
-        let who = self.rules.who.iter().map(|test| match test {
-            WhoTest::Users => Ok(true),
-            WhoTest::Name(test) => Ok(test.matches(&name)),
-            WhoTest::Group { dn: group, class, attribute } => self.is_member(group, class, attribute, dn),
-            _ => Ok(false),
-        });
-        Ok(Known { who: who.collect::<Result<_, DirectoryError>>()?, name })
-    }
-
-    /// Evaluates a condition that depends on the entry.
-    fn holds_of(
-        &self,
-        test: &WhoTest,
-        known: &Known,
-        subject: &Subject<'_>,
-        applies: &[bool],
-        text: &str,
-    ) -> Result<bool, DirectoryError> {
-        let Identity::User { dn, id } = self.identity else { return Ok(false) };
-        let schema = self.lookup.schema;
-        // A rule that does not match the entry has no captures, and its conditions are not used.
-        let captures = |rule: usize| match &self.rules.rules[rule].name {
-            Some(NameTest::Regex(regex)) if applies[rule] => regex.captures(text),
-            _ => None,
-        };
-        Ok(match test {
-            WhoTest::Own => subject.id == Some(*id),
-            WhoTest::Attribute(name) => names(name, dn).resolve(schema).evaluate(schema, subject.values) == Tri::True,
-            WhoTest::Made { rule, pattern } => captures(*rule).is_some_and(|captures| {
-                let made = expanded(&pattern.text, &captures, pattern.style == Style::Regex);
-                NameTest::new(pattern.style, &made, schema).is_ok_and(|test| test.matches(&known.name))
-            }),
-            WhoTest::MadeGroup { rule, class, attribute, dn: group } => match captures(*rule) {
-                None => false,
-                Some(captures) => {
-                    match Dn::parse(expanded(group, &captures, false)).and_then(|dn| dn.normalize(schema)) {
-                        Ok(group) => self.is_member(&group, class, attribute, dn)?,
-                        Err(_) => false,
-                    }
+        let name = if self.rules.by_name { self.tested(&(subject.dn)()?) } else { TestedName::default() };
+        let numbers = self.rules.targets.matching(&name).into_iter();
+        let numbers = numbers.filter(|number| self.rules.by_name || self.rules.rules[*number].name.is_none());
+        self.client.with_groups(subject, |values| {
+            let mut verdicts = Vec::new();
+            for number in numbers {
+                let rule = &self.rules.rules[number];
+                if rule.filter.as_ref().is_some_and(|filter| filter.evaluate(schema, values) != Tri::True) {
+                    continue;
                 }
-            },
-            WhoTest::Anonymous | WhoTest::Users | WhoTest::Name(_) | WhoTest::Group { .. } => false,
-        })
+                let entry = Matched { subject, name: &name, pattern: rule.name.as_ref() };
+                let verdict = rule.verdict(number, |test| self.holds(test, Some(entry)))?;
+                verdicts.push(verdict);
+                if rule.ends_with(&verdict) {
+                    break;
+                }
+            }
+            Ok(verdicts)
+        })?
     }
 
-    fn is_member(&self, group: &NormDn, class: &str, attribute: &str, dn: &str) -> Result<bool, DirectoryError> {
-        let Lookup { records, schema, contexts, .. } = self.lookup;
-        let Resolved::Found { id } = dit::resolve(records, contexts, group)? else { return Ok(false) };
-        if lists_urls(attribute, schema) {
-            let Some(groups) = self.groups() else { return Ok(false) };
-            let kind = GroupRules::parse_kind(&format!("{class}:{attribute}"), schema);
-            let (Ok(kind), Some(member)) = (kind, groups.find_dn(dn.as_bytes())?) else { return Ok(false) };
-            return groups.selects_as(&kind, id, member);
-        }
-        let filter = Filter::And(vec![names("objectClass", class), names(attribute, dn)]).resolve(schema);
-        let is_listed = |filter: &ResolvedFilter| {
-            self.with_stored(id, |group| Ok(filter.evaluate(schema, group.values) == Tri::True))
-        };
-        if is_listed(&filter)? {
-            return Ok(true);
-        }
-        // Just after a rename, the group may still list the client's former name.
-        if let ResolvedFilter::And(mut items) = filter
-            && let Some(ResolvedFilter::Item { assertion: Assertion::Equality { key, .. }, .. }) = items.last_mut()
-            && let Some(former) = self.lookup.repairs.iter().find_map(|repair| repair.former(key))
-        {
-            *key = former;
-            return is_listed(&ResolvedFilter::And(items));
-        }
-        Ok(false)
+    fn tested(&self, name: &str) -> TestedName {
+        TestedName::new(name, self.rules.by_text, self.client.lookup.schema)
     }
 
-    /// Returns the index of the first rule that matches both the client and the DN `name`.
+    /// Evaluates the condition with this number. See [`Client::meets`].
+    fn holds(&self, number: usize, entry: Option<Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
+        let test = &self.rules.who[number];
+        if test.is_of_entry() || matches!(test, WhoTest::Anonymous | WhoTest::Users) {
+            return self.client.meets(test, entry);
+        }
+        if let Some(known) = self.known.borrow().get(&number) {
+            return Ok(*known);
+        }
+        let holds = self.client.meets(test, None)?;
+        self.known.borrow_mut().insert(number, holds);
+        Ok(holds)
+    }
+
+    /// Returns the index of the first rule that matches the DN `name`, and has a clause whose
+    /// conditions hold.
     pub(super) fn first_match(&self, name: &str) -> Result<Option<usize>, DirectoryError> {
-        Ok(self.rules.first_match(&self.rules.tested_name(name, self.lookup.schema), &self.known()?.who))
-    }
-
-    fn is_bound(&self) -> bool {
-        *self.identity != Identity::Anonymous
+        for number in self.rules.targets.matching(&self.tested(name)) {
+            for step in &self.rules.rules[number].by {
+                let mut failures =
+                    step.who.iter().map(|test| self.holds(*test, None)).filter(|own| !matches!(own, Ok(Some(true))));
+                if failures.next().transpose()?.is_none() {
+                    return Ok(Some(number));
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Returns whether the rules could grant the client any of `wanted` on some entry. Reads no
     /// entries.
     pub(crate) fn may_anywhere(&self, wanted: Rights) -> bool {
-        *self.identity == Identity::Admin
-            || self.rules.may_grant(wanted, |test| match test {
-                WhoTest::Anonymous => !self.is_bound(),
-                _ => self.is_bound(),
-            })
+        *self.identity() == Identity::Admin
+            || self.rules.grantable[usize::from(*self.identity() != Identity::Anonymous)].has_any(wanted)
     }
 
     /// Returns whether the client may filter on `attribute` in every entry. A false negative only
     /// costs time.
     pub(crate) fn may_search_everywhere(&self, attribute: AttrId) -> bool {
-        if *self.identity == Identity::Admin {
-            return true;
+        let search = |table: &Table| !table.is_detailed(attribute) && table.rights(attribute).has(Rights::SEARCH);
+        match (self.identity(), self.rules.plain()) {
+            (Identity::Admin, _) => true,
+            (Identity::Anonymous, Some(plain)) => search(&plain.anonymous),
+            (Identity::User { .. }, Some(plain)) => search(&plain.other) && search(&plain.own),
+            (identity, _) => self.rules.may_search_everywhere(attribute, |number| match &self.rules.who[number] {
+                test if !test.is_possible(*identity != Identity::Anonymous) => Some(false),
+                test if test.is_of_entry() => None,
+                _ => self.holds(number, None).ok().flatten(),
+            }),
         }
-        if self.rules.tagged.contains(&attribute) {
-            return false;
-        }
-        if let Some(plain) = &self.rules.plain {
-            let search = |table: &Table| table.rights(attribute).has(Rights::SEARCH);
-            return if self.is_bound() { search(&plain.other) && search(&plain.own) } else { search(&plain.anonymous) };
-        }
-        self.known().is_ok_and(|known| {
-            self.rules.may_search_everywhere(attribute, |test| {
-                (!self.rules.who[test].is_of_entry() || !self.is_bound()).then(|| known.who[test])
-            })
-        })
     }
 
     /// Returns the client's rights on the root DSE (the empty DN) or the subschema subentry.
+    /// Everyone may read them unless a rule targets them by DN.
     pub(crate) fn on_server(&self, name: &str) -> Result<Rights, DirectoryError> {
-        if *self.identity == Identity::Admin {
+        if *self.identity() == Identity::Admin {
             return Ok(Rights::ALL);
         }
-        let name = self.rules.tested_name(name, self.lookup.schema);
-        Ok(self.rules.of_server(&name, &self.known()?.who))
+        let rules = self
+            .rules
+            .targets
+            .matching(&self.tested(name))
+            .into_iter()
+            .map(|number| (number, &self.rules.rules[number]));
+        let verdicts = rules
+            .filter(|(_, rule)| rule.name.is_some())
+            .map(|(number, rule)| rule.verdict(number, |test| self.holds(test, None)));
+        let (rights, rule) = self.rules.decide(Item::Entry, &verdicts.collect::<Result<Vec<_>, _>>()?);
+        Ok(if rule.is_some() { rights } else { Rights::READ_LEVEL })
     }
 }
 
-fn names(attribute: &str, value: &str) -> Filter {
-    Filter::Equality { description: attribute.into(), value: value.into() }
-}
-
-/// Replaces `$1`, `${1}` and so on in `text` with the captured groups. If `text` is a regular
-/// expression, the captures are escaped so that they match literally.
-fn expanded(text: &str, captures: &Captures<'_>, is_regex: bool) -> String {
-    let mut out = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once('$') {
-        out.push_str(before);
-        let number = match after.strip_prefix('{') {
-            Some(inner) => inner.split_once('}'),
-            None => after.split_at_checked(1),
-        };
-        let Some((Ok(group), after)) = number.map(|(digits, after)| (digits.parse::<usize>(), after)) else {
-            out.push('$');
-            rest = after;
-            continue;
-        };
-        let found = captures.get(group).map_or("", |found| found.as_str());
-        if is_regex {
-            out.push_str(&regex::escape(found))
-        } else {
-            out.push_str(found)
-        }
-        rest = after;
-    }
-    out.push_str(rest);
-    out
+/// Returns whether `identity` meets a condition that is not part of a rule.
+pub(crate) fn meets<R: Records>(identity: &Identity, who: &Who, lookup: Lookup<'_, R>) -> Result<bool, DirectoryError> {
+    let Ok(test) = WhoTest::new(who, false, lookup.schema) else { return Ok(false) };
+    Ok(Client::new(identity, lookup, true).meets(&test, None)? == Some(true))
 }
 
 impl<R: Records> Visibility for Asker<'_, R> {

@@ -17,9 +17,28 @@ pub enum Identity {
         /// The entry's id, which `by self` compares.
         id: u64,
     },
+    /// The client has a DN but no entry, such as the subject of its certificate.
+    External {
+        dn: String,
+        /// Whether `by users` covers it. Otherwise only rules that name it do, and `by *`.
+        is_user: bool,
+    },
 }
 
 impl Identity {
+    /// Returns the DN that access rules see.
+    pub fn dn(&self) -> Option<&str> {
+        match self {
+            Identity::User { dn, .. } | Identity::External { dn, .. } => Some(dn),
+            Identity::Anonymous | Identity::Admin => None,
+        }
+    }
+
+    /// Returns whether `by users` covers the client.
+    pub(crate) fn is_user(&self) -> bool {
+        !matches!(self, Identity::Anonymous | Identity::External { is_user: false, .. })
+    }
+
     /// Refuses everyone but the administrator. `what` names the action in the error message.
     pub(crate) fn require_admin(&self, what: &str) -> Result<(), OpError> {
         match self {

@@ -8,7 +8,8 @@
 //! matching rule applies. Limits that it omits come from the settings `limits.anonymous.*` and
 //! `limits.bound.*`.
 
-use super::asker::{Asker, Lookup};
+use super::asker::Asker;
+use super::client::Lookup;
 use super::compiled::AccessRules;
 use super::identity::Identity;
 use super::parse::{RULES_MAX, read_who, words};
@@ -106,7 +107,8 @@ impl Overrides {
 fn read_rule(words: &[String]) -> Result<(Rule, Overrides), String> {
     let [selector, rest @ ..] = words else { return Err("\"limits\" needs to say whom it concerns".to_owned()) };
     let who = read_who(&selector.replacen("dn.self", "dn", 1))?;
-    if matches!(who, Some(Who::Own | Who::DnAttribute(_))) {
+    let is_plain = |who: &Who| matches!(who, Who::Anonymous | Who::Users | Who::Dn(_) | Who::Group { .. });
+    if !who.as_ref().is_none_or(is_plain) {
         return Err(format!("{selector:?} has no limits: *, anonymous, users, dn= and group= do"));
     }
     let (mut to, mut overrides) = (Target::default(), Overrides::default());
@@ -118,7 +120,12 @@ fn read_rule(words: &[String]) -> Result<(Rule, Overrides), String> {
             })?,
         }
     }
-    let clause = Clause { who: who.into_iter().collect(), grant: Grant::Set(Rights::READ_LEVEL), then: Then::Stop };
+    let clause = Clause {
+        who: who.into_iter().collect(),
+        own_value: false,
+        grant: Grant::Set(Rights::READ_LEVEL),
+        then: Then::Stop,
+    };
     Ok((Rule { to, by: vec![clause] }, overrides))
 }
 

@@ -1,37 +1,57 @@
 //! Access control, with rules in OpenLDAP's syntax `access to … by …` (`slapd.access(5)`).
 //!
-//! `rights` and `rule` define the syntax tree, and `parse` builds it. `compiled` resolves the
-//! rules against a schema, and `asker` evaluates them for the `identity` of a request. `preset`
-//! has the built-in rules, and `require` has checks that operations share. `limits` reuses the
-//! matching for search limits. `tagged` handles rules that name attribute options.
+//! * `rights` and `rule` define the syntax tree, and `parse` builds it. `preset` has the built-in
+//!   rules.
+//! * `compiled` resolves the rules against a schema. It uses `name`, `covered` and `value` for the
+//!   part after `to`, and `condition`, `peer` and `set` for the part after `by`.
+//! * `asker` evaluates them for the `identity` of a request. `targets` finds the rules that match
+//!   an entry, `client` tests their conditions, and `table` holds the result.
+//! * `require` has checks that operations share. `limits` reuses the matching for search limits,
+//!   `mapping` for the names of SASL clients, and `delegation` for proxied authorization.
 //!
 //! A client's rights on an entry form a [`Table`], which holds default rights and the attributes
 //! that are exceptions. Entries that match the same rules share a table, so a search usually needs
 //! only two.
 
 mod asker;
+mod client;
 mod compiled;
+mod condition;
+mod covered;
+mod delegation;
 mod dependence;
 mod identity;
 mod limits;
+mod mapping;
+mod name;
 mod parse;
+mod peer;
 mod preset;
 mod require;
 mod rights;
 mod rule;
-mod tagged;
+mod set;
+mod table;
+mod targets;
 #[cfg(test)]
 mod tests;
+mod value;
 
-pub(crate) use asker::{Asker, Granted, Lookup, Subject};
-pub(crate) use compiled::EVERYTHING;
-pub use compiled::{AccessRules, Table};
+pub(crate) use asker::{Asker, Granted, meets};
+pub(crate) use client::{Lookup, Subject};
+pub use compiled::AccessRules;
+pub(crate) use delegation::{Delegation, check_delegations};
 pub(crate) use dependence::Dependence;
 pub use identity::Identity;
 pub use limits::{Limit, Limits, check_limits};
 pub(crate) use limits::{LimitRules, Overrides};
+pub(crate) use mapping::{Mapped, Mapping};
+pub(crate) use name::normal_name;
 pub use parse::{ParseError, parse, words};
+pub use peer::Peer;
 pub use preset::{PASSWORD_ATTRIBUTES, Preset, is_secret};
 pub(crate) use require::{no_access, require_known, require_tree_access};
 pub use rights::{Grant, Rights};
-pub use rule::{Clause, Pattern, Rule, Style, Target, Then, Who};
+pub use rule::{Clause, Pattern, PeerCondition, Rule, Style, Target, Then, ValuePattern, Who};
+pub(crate) use table::EVERYTHING;
+pub use table::Table;

@@ -1,17 +1,19 @@
 //! Parses OpenLDAP access rules, as they appear in `slapd.conf` or in `olcAccess` values.
 
 use super::rights::{Grant, Rights};
-use super::rule::{Clause, GROUP_DEFAULT, Pattern, Rule, Style, Target, Then, Who};
+use super::rule::{
+    Clause, GROUP_DEFAULT, Pattern, PeerCondition, Rule, Style, Target, Then, ValuePattern, Who, levels,
+};
 
-/// The maximum number of rules. Each entry that is accessed is tested against all of them.
+/// The maximum number of rules. Every change of a setting compiles all of them.
 pub(super) const RULES_MAX: usize = 1_000;
 /// The maximum number of errors in one message. gRPC sends the message in a header, which is
 /// limited to a few KiB.
 pub(super) const ERRORS_MAX: usize = 20;
 
-/// slapd's conditions on the connection, which are not supported.
-const CONNECTION_CONDITIONS: [&str; 8] =
-    ["peername", "sockname", "sockurl", "domain", "ssf", "transport_ssf", "tls_ssf", "sasl_ssf"];
+/// slapd's conditions on the connection, except `domain`.
+const CONNECTION_CONDITIONS: [&str; 7] =
+    ["peername", "sockname", "sockurl", "ssf", "transport_ssf", "tls_ssf", "sasl_ssf"];
 
 /// A syntax error in access rules.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -150,15 +152,18 @@ impl<'a> Parser<'a> {
         let mut anything = false;
         while let Some(word) = self.peek().filter(|word| !word.eq_ignore_ascii_case("by") && !self.begins_rule()) {
             let (key, value) = word.split_once('=').unwrap_or((word, ""));
-            let (key, style) = key.split_once('.').unwrap_or((key, ""));
-            match key.to_ascii_lowercase().as_str() {
+            let (name, style) = key.split_once('.').unwrap_or((key, ""));
+            match name.to_ascii_lowercase().as_str() {
                 "*" => {}
+                "dn" if levels::<u8>(style).is_some() => return Err("dn.level names only clients".to_owned()),
                 "dn" if target.dn.is_none() => target.dn = pattern(style, value)?,
                 "filter" if target.filter.is_none() => target.filter = Some(value.to_owned()),
                 "attr" | "attrs" if target.attributes.is_empty() && !value.is_empty() => {
                     target.attributes = value.split(',').map(|name| name.trim().to_owned()).collect();
                 }
-                "val" => return Err("rules about single values (val=) are not supported".to_owned()),
+                name if (name == "val" || name.starts_with("val/")) && target.value.is_none() => {
+                    target.value = Some(value_pattern(key, value)?);
+                }
                 _ => return Err(format!("{word:?} is no target, or the second of its kind")),
             }
             anything = true;
@@ -178,15 +183,11 @@ impl<'a> Parser<'a> {
         if !anybody {
             return Err("\"by\" needs to know whom: *, users, anonymous, self, dn=, group=, dnattr=".to_owned());
         }
-        if self.peek().is_some_and(|word| {
-            word.to_ascii_lowercase().strip_prefix("self").is_some_and(|level| Rights::level(level).is_some())
-        }) {
-            return Err("rights on one's own name among the values (selfwrite) are not supported".to_owned());
-        }
-        let grant = self.take(Grant::parse);
+        let own_grant = self.take(own_grant);
+        let grant = own_grant.or_else(|| self.take(Grant::parse));
         let then = self.take(Then::find).unwrap_or_default();
         // A clause without a level, such as "by * break", leaves the rights unchanged.
-        Ok(Clause { who, grant: grant.unwrap_or(Grant::Add(Rights::NONE)), then })
+        Ok(Clause { who, own_value: own_grant.is_some(), grant: grant.unwrap_or(Grant::Add(Rights::NONE)), then })
     }
 }
 
@@ -202,22 +203,45 @@ fn begins_rule(word: &str) -> bool {
 
 /// Returns whether `word` ends the WHO part of a clause.
 fn ends_who(word: &str) -> bool {
-    let lower = word.to_ascii_lowercase();
-    let own_level = lower.strip_prefix("self").is_some_and(|level| Rights::level(level).is_some());
-    lower == "by" || begins_rule(word) || own_level || Grant::parse(word).is_some() || Then::find(word).is_some()
+    word.eq_ignore_ascii_case("by")
+        || begins_rule(word)
+        || own_grant(word).or_else(|| Grant::parse(word)).is_some()
+        || Then::find(word).is_some()
+}
+
+/// Parses rights with the prefix `self`, as in `selfwrite`.
+fn own_grant(word: &str) -> Option<Grant> {
+    Grant::parse(word.to_ascii_lowercase().strip_prefix("self")?)
+}
+
+/// Parses `val[/RULE][.STYLE]`. A rule can be an OID, so an unknown style is taken as part of it.
+fn value_pattern(key: &str, text: &str) -> Result<ValuePattern, String> {
+    let styled = key.rsplit_once('.').and_then(|(key, style)| Some((key, Style::find(style)?)));
+    let (key, style) = styled.unwrap_or((key, Style::Base));
+    let rule = key.split_once('/').map(|(_, rule)| rule.to_owned());
+    if rule.is_none() && key.contains('.') {
+        return Err(format!("{key:?}: values are compared as exact, regex, one, subtree or children"));
+    }
+    Ok(ValuePattern { rule, style, text: text.to_owned() })
 }
 
 /// Parses one WHO condition. Returns `None` for `*`, which matches everyone.
-pub(super) fn read_who(word: &str) -> Result<Option<Who>, String> {
+pub(crate) fn read_who(word: &str) -> Result<Option<Who>, String> {
     let (key, value) = word.split_once('=').unwrap_or((word, ""));
     let (key, style) = key.split_once('.').unwrap_or((key, ""));
     let lower = key.to_ascii_lowercase();
+    if value.contains("${v") {
+        return Err(format!("{word:?}: only the captures of dn.regex can be expanded, not those of val.regex"));
+    }
     Ok(match lower.as_str() {
         "*" => None,
         "anonymous" => Some(Who::Anonymous),
         "users" => Some(Who::Users),
         "self" if style.is_empty() => Some(Who::Own),
-        "self" => return Err("entries above or below the asker's (self.level) are not supported".to_owned()),
+        "self" => Some(Who::OwnLevel(levels(style).ok_or_else(|| format!("{word:?}: write self.level{{1}}"))?)),
+        "realanonymous" | "realusers" | "realself" | "realdn" | "realdnattr" => {
+            read_who(&word["real".len()..])?.map(|who| Who::Real(Box::new(who)))
+        }
         "dn" => pattern(style, value)?.map(Who::Dn).or(Some(Who::Users)),
         "dnattr" if !value.is_empty() => Some(Who::DnAttribute(value.to_owned())),
         group if group == "group" || group.starts_with("group/") => {
@@ -234,12 +258,15 @@ pub(super) fn read_who(word: &str) -> Result<Option<Who>, String> {
             }
             Some(Who::Group { class, attribute, dn: Pattern { style: Style::Base, text: value.to_owned(), expand } })
         }
-        "set" => {
-            let unsupported = || format!("{word:?}: the only set that is supported is \"[GROUP]/member & user\"");
-            Some(set_as_group(value).filter(|_| matches!(style, "" | "exact")).ok_or_else(unsupported)?)
-        }
-        other if CONNECTION_CONDITIONS.contains(&other) => {
-            return Err(format!("{word:?}: rules about the connection are not supported"));
+        "set" => match style.to_ascii_lowercase().as_str() {
+            "" | "exact" => set_as_group(value).or_else(|| Some(Who::Set { text: value.to_owned(), expand: false })),
+            "expand" | "regex" => Some(Who::Set { text: value.to_owned(), expand: true }),
+            _ => return Err(format!("a set is given exactly, or with \"expand\", not by {style:?}")),
+        },
+        "domain" => return Err(format!("{word:?}: nodes do not look up the names of clients; use peername.ip=")),
+        key if CONNECTION_CONDITIONS.contains(&key) => {
+            let (key, style, value) = (key.to_owned(), style.to_ascii_lowercase(), value.to_owned());
+            Some(Who::Peer(PeerCondition { key, style, value }))
         }
         _ => return Err(format!("{word:?} names nobody: *, users, anonymous, self, dn=, group= and dnattr= do")),
     })
@@ -253,7 +280,9 @@ fn set_as_group(set: &str) -> Option<Who> {
         None => set.strip_suffix("user")?.trim_end().strip_suffix('&')?,
     };
     let (group, attribute) = members.trim().strip_prefix('[')?.split_once("]/")?;
-    let is_plain = !group.contains(['[', ']']) && attribute.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    let is_plain = !group.contains(['[', ']'])
+        && !group.contains("://")
+        && attribute.bytes().all(|byte| byte.is_ascii_alphanumeric());
     let dn = Pattern { style: Style::Base, text: group.to_owned(), expand: false };
     is_plain.then(|| Who::Group { class: "top".to_owned(), attribute: attribute.to_owned(), dn })
 }

@@ -152,7 +152,7 @@ impl Preset {
 }
 
 fn by(who: Option<Who>, rights: Rights) -> Clause {
-    Clause { who: who.into_iter().collect(), grant: Grant::Set(rights), then: Then::Stop }
+    Clause { who: who.into_iter().collect(), own_value: false, grant: Grant::Set(rights), then: Then::Stop }
 }
 
 fn attributes(names: &[&str]) -> Target {

@@ -30,8 +30,8 @@ pub(crate) fn require_tree_access<R: Records>(
     match identity {
         Identity::Admin => Ok(()),
         Identity::Anonymous => refuse(format!("bind first: no access to {what}")),
-        Identity::User { .. } if asker.may_anywhere(wanted) => Ok(()),
-        Identity::User { .. } => refuse(format!("no access to {what}")),
+        _ if asker.may_anywhere(wanted) => Ok(()),
+        _ => refuse(format!("no access to {what}")),
     }
 }
 

@@ -78,6 +78,11 @@ impl Rights {
         Rights(self.0 | other.0)
     }
 
+    /// Returns the intersection.
+    pub const fn within(self, other: Rights) -> Rights {
+        Rights(self.0 & other.0)
+    }
+
     /// Returns the privileges that are not in `other`.
     pub const fn without(self, other: Rights) -> Rights {
         Rights(self.0 & !other.0)
@@ -154,11 +159,6 @@ impl Grant {
             Grant::Add(rights) => before.with(rights),
             Grant::Remove(rights) => before.without(rights),
         }
-    }
-
-    /// Returns whether this grant can confer any of `wanted`.
-    pub fn may_bring(self, wanted: Rights) -> bool {
-        matches!(self, Grant::Set(rights) | Grant::Add(rights) if rights.has_any(wanted))
     }
 }
 

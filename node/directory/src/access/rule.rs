@@ -22,6 +22,26 @@ pub struct Target {
     /// Each item is an attribute description (including its subtypes), `entry`, `children`,
     /// `@class` or `!class`. An empty list selects everything.
     pub attributes: Vec<String>,
+    /// Selects values of the only attribute.
+    pub value: Option<ValuePattern>,
+}
+
+/// `val/RULE.STYLE=TEXT`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ValuePattern {
+    /// A matching rule that replaces the attribute's own.
+    pub rule: Option<String>,
+    pub style: Style,
+    pub text: String,
+}
+
+/// `KEY.STYLE=VALUE`, where the key is `peername`, `ssf` or the like.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PeerCondition {
+    /// In lower case, like `style`.
+    pub key: String,
+    pub style: String,
+    pub value: String,
 }
 
 /// The way in which a pattern matches DNs.
@@ -37,6 +57,8 @@ pub enum Style {
     Children,
     /// Every DN that matches a regular expression.
     Regex,
+    /// The DNs that are this many levels below it.
+    Level(u8),
 }
 
 impl Style {
@@ -55,12 +77,23 @@ impl Style {
 
     /// Looks up a style by name.
     pub fn find(name: &str) -> Option<Style> {
+        if let Some(levels) = levels(name) {
+            return Some(Style::Level(levels));
+        }
         Style::NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, style)| *style)
     }
 
-    fn name(self) -> &'static str {
-        Style::NAMES.iter().find(|(_, style)| *style == self).expect("every style has a name").0
+    fn name(self) -> String {
+        if let Style::Level(levels) = self {
+            return format!("level{{{levels}}}");
+        }
+        Style::NAMES.iter().find(|(_, style)| *style == self).expect("every style has a name").0.to_owned()
     }
+}
+
+/// Parses `level{N}`.
+pub(super) fn levels<T: std::str::FromStr>(style: &str) -> Option<T> {
+    style.to_ascii_lowercase().strip_prefix("level{")?.strip_suffix('}')?.parse().ok()
 }
 
 /// A pattern that matches DNs.
@@ -78,6 +111,8 @@ pub struct Pattern {
 pub struct Clause {
     /// The conditions, all of which must hold. An empty list matches everyone.
     pub who: Vec<Who>,
+    /// The clause applies only to a value that is the client's DN, as in `selfwrite`.
+    pub own_value: bool,
     pub grant: Grant,
     pub then: Then,
 }
@@ -104,6 +139,32 @@ pub enum Who {
         /// The group's DN.
         dn: Pattern,
     },
+    /// The target entry is this many levels above the client's, or below if that is negative.
+    OwnLevel(i16),
+    /// A condition on the connection.
+    Peer(PeerCondition),
+    /// The set is not empty. With `expand`, it can refer to the captures of the target.
+    Set { text: String, expand: bool },
+    /// The condition holds for the identity that has authenticated, whoever it acts as.
+    Real(Box<Who>),
+}
+
+impl Rule {
+    /// Returns whether the rule uses syntax that only nodes of feature level 4 can read.
+    pub fn is_extended(&self) -> bool {
+        self.to.value.is_some()
+            || self.by.iter().any(|clause| clause.own_value || clause.who.iter().any(Who::is_extended))
+    }
+}
+
+impl Who {
+    fn is_extended(&self) -> bool {
+        match self {
+            Who::Dn(pattern) => matches!(pattern.style, Style::Level(_)),
+            Who::Anonymous | Who::Users | Who::Own | Who::DnAttribute(_) | Who::Group { .. } => false,
+            Who::OwnLevel(_) | Who::Peer(_) | Who::Set { .. } | Who::Real(_) => true,
+        }
+    }
 }
 
 /// The default object class and member attribute of `group=`.
@@ -150,6 +211,10 @@ impl fmt::Display for Target {
         if !self.attributes.is_empty() {
             parts.push(format!("attrs={}", self.attributes.join(",")));
         }
+        if let Some(ValuePattern { rule, style, text }) = &self.value {
+            let rule = rule.as_ref().map(|rule| format!("/{rule}")).unwrap_or_default();
+            parts.push(format!("val{rule}.{}={}", style.name(), quoted(text)));
+        }
         out.write_str(if parts.is_empty() { "*" } else { "" })?;
         out.write_str(&parts.join(" "))
     }
@@ -170,7 +235,7 @@ impl fmt::Display for Clause {
             out.write_str("* ")?;
         }
         self.who.iter().try_for_each(|who| write!(out, "{who} "))?;
-        write!(out, "{}", self.grant)?;
+        write!(out, "{}{}", if self.own_value { "self" } else { "" }, self.grant)?;
         match self.then {
             Then::Stop => Ok(()),
             Then::Continue => out.write_str(" continue"),
@@ -185,6 +250,17 @@ impl fmt::Display for Who {
             Who::Anonymous => out.write_str("anonymous"),
             Who::Users => out.write_str("users"),
             Who::Own => out.write_str("self"),
+            Who::OwnLevel(levels) => write!(out, "self.level{{{levels}}}"),
+            Who::Real(inner) => write!(out, "real{inner}"),
+            Who::Set { text, expand } => write!(out, "set{}={}", if *expand { ".expand" } else { "" }, quoted(text)),
+            Who::Peer(PeerCondition { key, style, value })
+                if value.bytes().all(|byte| byte.is_ascii_digit()) && style.is_empty() =>
+            {
+                write!(out, "{key}={value}")
+            }
+            Who::Peer(PeerCondition { key, style, value }) => {
+                write!(out, "{key}{}{style}={}", if style.is_empty() { "" } else { "." }, quoted(value))
+            }
             Who::Dn(pattern) => pattern.fmt(out),
             Who::DnAttribute(name) => write!(out, "dnattr={name}"),
             Who::Group { class, attribute, dn } => {
@@ -199,6 +275,6 @@ impl fmt::Display for Who {
 }
 
 /// Quotes `text`, escaping backslashes and quotation marks.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }

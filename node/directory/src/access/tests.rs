@@ -1,4 +1,3 @@
-use super::compiled::TestedName;
 use super::*;
 use bindery_model::schema::{AttrId, AttributeType, Schema};
 use bindery_model::syntax::Syntax;
@@ -51,7 +50,7 @@ fn presets_grant_the_documented_access() {
         let rules = preset.rules();
         AccessRules::check(&rules, &schema).unwrap();
         let rules = AccessRules::new(&rules, &schema);
-        let plain = rules.plain.as_ref().expect("presets look at nothing but who has bound");
+        let plain = rules.plain().expect("presets look at nothing but who has bound");
         let read = |attribute| plain.anonymous.rights(attribute).has(Rights::READ);
         let exceptions: Vec<AttrId> = plain.anonymous.exceptions().collect();
         for attribute in [uid, mail, password] {
@@ -122,10 +121,7 @@ fn errors_report_their_cause_and_line() {
         ("access to * by bob read", 1, "names nobody"),
         ("access to * by * reed", 1, "names nobody"),
         ("access to * by * read nonsense", 1, "\"by\" is expected"),
-        ("access to attrs=member by self selfwrite", 1, "selfwrite"),
-        ("access to attrs=member val=x by * read", 1, "val="),
-        ("access to * by ssf=128 read", 1, "connection"),
-        ("access to * by peername.ip=127.0.0.1 read", 1, "connection"),
+        ("access to * by domain=example.com read", 1, "domain"),
         ("access to dn.near=\"dc=x\" by * read", 1, "compare names"),
         ("access to \"*", 1, "not closed"),
     ] {
@@ -155,7 +151,7 @@ fn the_first_match_decides_unless_told_otherwise() {
     let (cn, mail) = (id(&schema, "cn"), id(&schema, "mail"));
     let other = |text: &str| {
         let rules = AccessRules::new(&parse(text).unwrap(), &schema);
-        let table = rules.plain.expect("no names in it").other;
+        let table = &rules.plain().expect("no names in it").other;
         (table.rights(cn).to_string(), table.rights(mail).to_string(), table.entry.to_string())
     };
     let all = |a: &str, b: &str, c: &str| (a.to_owned(), b.to_owned(), c.to_owned());
@@ -171,17 +167,4 @@ fn the_first_match_decides_unless_told_otherwise() {
     // `cn` is a subtype of `name`. As in slapd, `entry` belongs to no class, so `!person` covers
     // it.
     assert_eq!(other("access to attrs=name by * auth access to attrs=!person by * read"), all("auth", "read", "read"));
-}
-
-#[test]
-fn everybody_reads_the_root_dse_unless_a_rule_names_it() {
-    let schema = Schema::shipped();
-    let rights = |text: &str| {
-        let rules = AccessRules::new(&parse(text).unwrap(), &schema);
-        assert!(rules.plain.is_some());
-        let who = vec![true; rules.who.len()];
-        rules.of_server(&TestedName::default(), &who)
-    };
-    assert_eq!(rights("access to * by self read"), Rights::READ_LEVEL);
-    assert_eq!(rights("access to dn.base=\"\" by * none access to * by * read"), Rights::NONE);
 }

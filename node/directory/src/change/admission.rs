@@ -3,6 +3,7 @@
 //! Apply and loads are more lenient, because logs and dumps of the first release may contain what
 //! is refused here. For the same reason, clients can always delete such values.
 
+use crate::access::check_delegations;
 use crate::access::{Identity, Rights};
 use crate::error::{OpError, OpErrorKind};
 use crate::settings::ATTRIBUTE_OPTIONS;
@@ -33,6 +34,7 @@ pub(crate) fn check_values(
             format!("attribute {name}: the option {option} {why}"),
         ));
     }
+    check_delegations(attribute, values, view.schema())?;
     for (index, value) in values.iter().enumerate() {
         let is_valid = |value: &[u8]| attribute.syntax.validate(value).is_ok();
         if value.trim_ascii().len() < value.len() && !is_valid(value) && is_valid(value.trim_ascii()) {

@@ -131,7 +131,7 @@ impl Batch {
     }
 
     /// Records that the numbers of `run` are never allocated again.
-    fn pass(&mut self, range: &IdRange, run: RangeInclusive<u64>) -> Result<(), DirectoryError> {
+    pub(super) fn pass(&mut self, range: &IdRange, run: RangeInclusive<u64>) -> Result<(), DirectoryError> {
         for attribute in &range.attributes {
             let passed = self.passed(&[*attribute])?;
             let from = if passed.len() < RUNS_MAX { *run.start() } else { range.first.into() };
@@ -163,6 +163,7 @@ impl Batch {
             if probes == PROBES_MAX {
                 // The refusal keeps this progress, which no client can see.
                 self.pass(range, least..=number - 1)?;
+                self.passed = Some((range.clone(), least..=number - 1));
                 return Err(deferred("the search for a free number is not finished; try again"));
             }
             let value = MatchingRule::IntegerMatch.normalize(number.to_string().as_bytes(), &self.config.schema);

@@ -1,31 +1,28 @@
 //! Applies a batch of log entries in one transaction.
 //!
 //! Each command sees the effects of the earlier ones. It makes all its checks before its first
-//! write, so a refusal needs no rollback. A store error aborts the whole batch, and dropping the
-//! transaction undoes it.
+//! write, so a refusal needs no rollback. The few that cannot use `Batch::atomically`. A store
+//! error aborts the whole batch, and dropping the transaction undoes it.
 
-use super::assertion;
 use super::batch::Batch;
 use super::context::{CLOCK_JUMP_MAX_US, Context};
+use super::transaction;
+use super::update::{self, Request};
 use crate::access::Identity;
 use crate::change::op::account;
-use crate::change::op::add;
 use crate::change::op::add_block;
 use crate::change::op::bootstrap;
 use crate::change::op::bulk_load;
 use crate::change::op::clock_accept;
 use crate::change::op::configure;
-use crate::change::op::delete;
 use crate::change::op::index_build;
 use crate::change::op::index_change;
-use crate::change::op::modify;
-use crate::change::op::modify_dn;
 use crate::change::op::schema_add;
 use crate::change::op::schema_change;
 use crate::change::op::session_open;
 use crate::change::op::upkeep;
 use crate::change::op::verify;
-use crate::command::{Body, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, SetAdmin, Stamp};
+use crate::command::{Body, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, Stamp};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::state::digest;
 use crate::tree::out_of_line::WORKING_COPIES;
@@ -182,10 +179,10 @@ impl Batch {
             )
             .into());
         }
-        let (Some(requester), Some(operation)) = (command.requester, command.operation) else {
-            return Err(OpError::new(OpErrorKind::Protocol, "the command is not whole").into());
+        let (Some(_), Some(operation)) = (&command.requester, &command.operation) else {
+            return Err(update::not_whole().into());
         };
-        match &operation {
+        match operation {
             // A node needs a session before it can propose anything, even `ClockAccept`. Opening
             // one does not use the time.
             Operation::SessionOpen(_) => {}
@@ -193,18 +190,8 @@ impl Batch {
             _ => self.take_time(stamp, false)?,
         }
         let node = command.once.and_then(|once| self.state.sessions.member(&once)).unwrap_or_default().to_owned();
-        let (identity, time_us, client) = (requester.identity(), self.state.time_us, command.client);
-        let context = Context { identity, position, time_us, random: stamp.random, client, node };
-        bulk_load::refuse_conflict(self, &operation)?;
-        self.defer_interference(&operation)?;
-        self.repair_budget = super::references::STEP_BUDGET;
-        if command.assertion.is_some() || self.config.access_uses_groups && context.identity != Identity::Admin {
-            // Membership is read from the indexes.
-            self.deltas.write(&mut self.txn)?;
-        }
-        if let Some(filter) = &command.assertion {
-            assertion::require(self, &context, &operation, filter)?;
-        }
+        let context = Context { node, ..Context::new(Identity::Anonymous, position, self.state.time_us, stamp.random) };
+        let Request { context, operation, controls, admin_password } = self.admit(&context, command)?;
         let done = match operation {
             Operation::LoadCommit(commit) => {
                 let digest = bulk_load::may_commit(self, &context, &commit)?;
@@ -214,10 +201,11 @@ impl Batch {
             Operation::LoadBegin(begin) => bulk_load::begin(self, &context, begin),
             Operation::LoadRenew(renew) => bulk_load::renew(self, &context, renew),
             Operation::LoadAbort(abort) => bulk_load::abort(self, &context, abort),
-            Operation::Add(add) => add::apply(self, &context, add),
-            Operation::Delete(delete) => delete::apply(self, &context, delete),
-            Operation::Modify(modify) => modify::apply(self, &context, modify),
-            Operation::ModifyDn(modify_dn) => modify_dn::apply(self, &context, modify_dn),
+            Operation::Add(_) | Operation::Delete(_) | Operation::Modify(_) | Operation::ModifyDn(_) => {
+                return update::apply(self, Request { context, operation, controls, admin_password })
+                    .map(Decided::Done);
+            }
+            Operation::Transaction(updates) => transaction::apply(self, &context, updates),
             Operation::AddBlock(block) => add_block::apply(self, &context, block),
             Operation::Bootstrap(bootstrap) => bootstrap::apply(self, &context, bootstrap),
             Operation::SchemaAdd(add) => schema_add::apply(self, &context, add),
@@ -239,9 +227,6 @@ impl Batch {
             Operation::AccountUnlock(unlock) => account::unlock(self, &context, unlock),
             Operation::PasswordRehash(rehash) => account::rehash(self, &context, rehash),
         };
-        if command.admin_password.is_some() && done.is_ok() && context.identity == Identity::Admin {
-            configure::set_admin(self, &context, SetAdmin { dn: None, password: command.admin_password })?;
-        }
         done.map(Decided::Done)
     }
 

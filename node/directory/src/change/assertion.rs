@@ -25,13 +25,11 @@ pub(crate) fn require(batch: &Batch, context: &Context, operation: &Operation, f
         true => parse(filter)?.resolve_request(&batch.config.schema),
         false => parse(filter)?.resolve(&batch.config.schema),
     };
-    let dn = match operation {
-        Operation::Add(add) => return require_added(&batch.config.schema, add, &filter),
-        Operation::Delete(delete) => &delete.dn,
-        Operation::Modify(modify) => &modify.dn,
-        Operation::ModifyDn(modify_dn) => &modify_dn.dn,
-        _ => return Err(OpError::new(OpErrorKind::Protocol, "nothing can be asserted of this command").into()),
-    };
+    if let Operation::Add(add) = operation {
+        return require_added(Origin::of(context.leniency), &batch.config.schema, add, &filter);
+    }
+    let dn = target(operation)
+        .ok_or_else(|| OpError::new(OpErrorKind::Protocol, "nothing can be asserted of this command"))?;
     let name = Name::parse(dn, &batch.config.schema)?;
     let id = batch::find(batch, context, &name)?;
     let (asker, cache) = (batch.asker(&context.identity), GroupCache::default());
@@ -46,10 +44,19 @@ pub(crate) fn require(batch: &Batch, context: &Context, operation: &Operation, f
 }
 
 /// Evaluates the assertion of an add. The client supplied the entry, so no access check is needed.
-fn require_added(schema: &Schema, add: &Add, filter: &ResolvedFilter) -> Result<(), Stop> {
+fn require_added(origin: Origin, schema: &Schema, add: &Add, filter: &ResolvedFilter) -> Result<(), Stop> {
     let name = Name::parse(&add.dn, schema)?;
-    let entry =
-        new_entry::build(Origin::Client, schema, &mut Spelled::default(), &name, new_entry::given(add.clone()))?;
+    let entry = new_entry::build(origin, schema, &mut Spelled::default(), &name, new_entry::given(add.clone()))?;
     require_true(filter.evaluate_within(schema, &entry, &mut { LOOKS_AT_ONCE }))?;
     Ok(())
+}
+
+/// Returns the DN of the existing entry that an operation changes.
+pub(super) fn target(operation: &Operation) -> Option<&str> {
+    match operation {
+        Operation::Delete(delete) => Some(&delete.dn),
+        Operation::Modify(modify) => Some(&modify.dn),
+        Operation::ModifyDn(modify_dn) => Some(&modify_dn.dn),
+        _ => None,
+    }
 }

@@ -2,10 +2,10 @@
 
 use super::context::Context;
 use super::operational::Operational;
-use crate::access::{Asker, Identity, Rights, no_access};
+use crate::access::{Asker, Identity, Peer, Rights, no_access};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::index::maintain::Deltas;
-use crate::settings::Configuration;
+use crate::settings::{Configuration, IdRange};
 use crate::state::counters::State;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
@@ -16,7 +16,11 @@ use crate::tree::tables::{self, ID2ENTRY, ROOT_ID, VALUES};
 use bindery_model::dn::NormDn;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_store::WriteTxn;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+/// The old records that a savepoint may keep in memory, checked after each entry.
+pub(super) const UNDO_BYTES_MAX: usize = 32 << 20;
 
 /// A batch in progress.
 pub(crate) struct Batch {
@@ -32,6 +36,11 @@ pub(crate) struct Batch {
     pub(crate) digest_wanted: bool,
     /// The work on references that the current command may still do.
     pub(super) repair_budget: usize,
+    /// The connection of the current command's client.
+    pub(super) peer: Option<Box<Peer>>,
+    /// The numbers that a deferred search for a free one has passed. They must survive a rollback,
+    /// or every attempt would stop at the same place.
+    pub(super) passed: Option<(IdRange, RangeInclusive<u64>)>,
 }
 
 /// Returns the id of the entry `name`. An entry hidden from the requester is reported as missing.
@@ -61,6 +70,8 @@ impl Batch {
             deltas,
             digest_wanted: false,
             repair_budget: 0,
+            peer: None,
+            passed: None,
         }
     }
 
@@ -71,9 +82,35 @@ impl Batch {
         self.config = Arc::new(config);
     }
 
+    /// Runs `work` under a savepoint. Takes its changes back if it is refused, or unless `keep` is
+    /// set.
+    pub(super) fn atomically<T>(
+        &mut self,
+        keep: bool,
+        work: impl FnOnce(&mut Batch) -> Result<T, Stop>,
+    ) -> Result<T, Stop> {
+        self.deltas.write(&mut self.txn)?;
+        let (state, config) = (self.state.clone(), self.config.clone());
+        self.passed = None;
+        self.txn.save_point();
+        let result = work(self);
+        match result {
+            Ok(_) if keep => self.txn.release_point(),
+            // The whole batch is dropped.
+            Err(Stop::Failed(_)) => {}
+            _ => {
+                self.deltas.discard();
+                self.txn.roll_back()?;
+                (self.state, self.config) = (state, config);
+                self.passed.take().map_or(Ok(()), |(range, run)| self.pass(&range, run))?;
+            }
+        }
+        result
+    }
+
     /// Returns the access rules as they apply to `identity`.
     pub(crate) fn asker<'a>(&'a self, identity: &'a Identity) -> Asker<'a, WriteTxn> {
-        self.config.asker(&self.txn, &self.state.repairs, identity)
+        self.config.asker(&self.txn, &self.state.repairs, identity, self.peer.as_deref())
     }
 
     /// Returns whether the requester may learn that entry `id` exists.
@@ -144,7 +181,7 @@ impl Batch {
 
     /// Sets `modifiersName`, `modifyTimestamp` and `entryCSN` (RFC 4512 3.4).
     pub(crate) fn touch(&self, context: &Context, entry: &mut Entry) {
-        self.operational.touch(entry, context, &context.requester_dn(&self.config.settings), 0);
+        self.operational.touch(entry, context, &context.requester_dn(&self.config.settings), context.ordinal);
     }
 }
 
@@ -197,4 +234,11 @@ impl Batch {
         }
         Ok(())
     }
+}
+
+pub(crate) const NOT_BOOTSTRAPPED: &str = "the directory is not founded yet: set bootstrap.suffix and bootstrap.admin_password_file for a node, and start it again";
+
+/// Refuses the command if the directory has not been bootstrapped.
+pub(crate) fn require_bootstrapped(batch: &Batch) -> Result<(), OpError> {
+    if batch.state.founded { Ok(()) } else { Err(OpError::new(OpErrorKind::UnwillingToPerform, NOT_BOOTSTRAPPED)) }
 }

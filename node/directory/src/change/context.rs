@@ -5,6 +5,7 @@ use crate::error::OpError;
 use crate::history::Mark;
 use crate::settings::Settings;
 use crate::tree::position::LogPosition;
+use bindery_model::modify::Leniency;
 
 /// How far a command's time may be ahead of the previous command's. The leader keeps an idle
 /// cluster within half of this, so a longer jump means an outage or a clock that is or was wrong.
@@ -20,9 +21,20 @@ pub(crate) struct Context {
     /// The client's address and the node that it asked, where known.
     pub(crate) client: String,
     pub(crate) node: String,
+    /// See [`crate::command::Command::session`].
+    pub(crate) session: String,
+    /// The position of the update in its transaction. It keeps UUIDs and CSNs distinct.
+    pub(crate) ordinal: usize,
+    pub(crate) leniency: Leniency,
 }
 
 impl Context {
+    /// Creates the context of a command without a client.
+    pub(crate) fn new(identity: Identity, position: LogPosition, time_us: u64, random: [u8; 16]) -> Context {
+        let (client, node, session, leniency) = Default::default();
+        Context { identity, position, time_us, random, client, node, session, ordinal: 0, leniency }
+    }
+
     pub(crate) fn mark(&self) -> Mark {
         Mark { index: self.position.index, time_us: self.time_us }
     }
@@ -32,7 +44,7 @@ impl Context {
         match &self.identity {
             Identity::Anonymous => String::new(),
             Identity::Admin => settings.admin_dn().map(ToString::to_string).unwrap_or_default(),
-            Identity::User { dn, .. } => dn.clone(),
+            Identity::User { dn, .. } | Identity::External { dn, .. } => dn.clone(),
         }
     }
 

@@ -5,6 +5,8 @@
 //! steps that operations share:
 //!
 //! * `new_entry` and `validate` build entries and check them against the schema.
+//! * `update` runs a client's write with its controls, using `read_entry` and `relax`.
+//!   `transaction` runs several.
 //! * `admission` holds the checks that only `prepare` makes.
 //! * `assertion` and `unique` enforce the Assertion control and unique attributes.
 //! * `operational` and `password` maintain operational attributes and account state.
@@ -25,8 +27,12 @@ pub(crate) mod new_entry;
 pub mod op;
 pub(crate) mod operational;
 pub(crate) mod password;
+mod read_entry;
 mod recording;
 mod references;
+mod relax;
 mod rewrite;
+mod transaction;
 pub(crate) mod unique;
+mod update;
 pub(crate) mod validate;

@@ -13,7 +13,7 @@ use crate::tree::stored::Loaded;
 use crate::tree::tables::VALUES;
 use bindery_model::entry::{Attribute, AttributeDescription, Entry};
 use bindery_model::entry_codec::OutOfLine;
-use bindery_model::modify::{ModOp, Modification, ModifyError};
+use bindery_model::modify::{Leniency, ModOp, Modification, ModifyError};
 use bindery_model::schema::{AttrId, AttributeType, Schema};
 use std::collections::BTreeMap;
 
@@ -43,6 +43,7 @@ pub(crate) fn decide(
     id: u64,
     loaded: &mut Loaded,
     steps: &[Modification],
+    leniency: Leniency,
 ) -> Result<Vec<LargeChange>, Stop> {
     let mut changes = Vec::new();
     for (description, size) in loaded.large.clone() {
@@ -55,7 +56,7 @@ pub(crate) fn decide(
         if !attribute.single_value && steps.iter().all(by_value) {
             let mut change = LargeChange { description: description.clone(), slots: BTreeMap::new(), size };
             for step in steps {
-                change.apply(batch, id, attribute, step)?;
+                change.apply(batch, id, attribute, step, leniency)?;
             }
             if !out_of_line::comes_back(change.size) {
                 changes.push(change);
@@ -68,7 +69,14 @@ pub(crate) fn decide(
 }
 
 impl LargeChange {
-    fn apply(&mut self, batch: &Batch, id: u64, attribute: &AttributeType, step: &Modification) -> Result<(), Stop> {
+    fn apply(
+        &mut self,
+        batch: &Batch,
+        id: u64,
+        attribute: &AttributeType,
+        step: &Modification,
+        leniency: Leniency,
+    ) -> Result<(), Stop> {
         let schema = &*batch.config.schema;
         let prefix = out_of_line::prefix(id, &self.description);
         let name = || self.description.to_text(schema).unwrap_or_else(|| attribute.name().to_owned());
@@ -91,6 +99,8 @@ impl LargeChange {
                     self.size.bytes += out_of_line::value_bytes(value);
                     slot.now = Some(value.clone());
                 }
+                (ModOp::Add, present @ Some(_)) if leniency.permissive => slot.now = present,
+                (_, None) if leniency.permissive => {}
                 (ModOp::Add, Some(_)) => {
                     return Err(modify_error(ModifyError::ValueExists { attribute: name(), index }).into());
                 }

@@ -1,7 +1,7 @@
 //! Builds and checks a new entry, for adds and for loads.
 
 use super::operational::Operational;
-use super::validate;
+use super::{relax, validate};
 use crate::command::Add;
 use crate::error::{OpError, OpErrorKind};
 use crate::settings::Settings;
@@ -10,6 +10,7 @@ use crate::tree::name::Name;
 use crate::tree::naming_context::NamingContext;
 use bindery_model::conformance::Structure;
 use bindery_model::entry::{Attribute, AttributeDescription, Entry, Value};
+use bindery_model::modify::Leniency;
 use bindery_model::schema::{AttributeType, Schema};
 use std::fmt::Write as _;
 
@@ -28,8 +29,16 @@ pub(crate) fn naming_context<'s>(settings: &'s Settings, name: &Name) -> Result<
 pub(crate) enum Origin {
     /// An LDAP add. Server-maintained attributes are refused.
     Client,
+    /// An LDAP add with the relax control, which allows some of them.
+    Relaxed,
     /// A load, possibly of a dump. Server-maintained attributes are kept, except for [`DERIVED`].
     Load,
+}
+
+impl Origin {
+    pub(crate) fn of(leniency: Leniency) -> Origin {
+        if leniency.relaxed { Origin::Relaxed } else { Origin::Client }
+    }
 }
 
 /// Derived attributes, which a load drops from its input.
@@ -83,7 +92,7 @@ pub(crate) fn build<'a, V: Value<'a>>(
             return Err(OpError::new(OpErrorKind::Protocol, format!("attribute {} has no value", attribute.name())));
         }
         match origin {
-            Origin::Client => validate::refuse_unmodifiable(attribute)?,
+            Origin::Client | Origin::Relaxed => relax::refuse_unmodifiable(attribute, origin == Origin::Relaxed)?,
             Origin::Load if is_derived(attribute) => continue,
             Origin::Load => {}
         }

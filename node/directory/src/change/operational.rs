@@ -127,6 +127,14 @@ impl Operational {
         }
     }
 
+    pub(crate) fn is_structural(&self, id: AttrId) -> bool {
+        self.structural_object_class == Some(id)
+    }
+
+    pub(crate) fn is_uuid(&self, id: AttrId) -> bool {
+        self.entry_uuid == Some(id)
+    }
+
     /// Returns the stored `structuralObjectClass`.
     pub(crate) fn structural<'a>(&self, entry: &'a Entry) -> Option<&'a [u8]> {
         entry.plain_values(self.structural_object_class?).first().map(Vec::as_slice)

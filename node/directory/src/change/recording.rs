@@ -150,6 +150,8 @@ impl Batch {
             record.by = context.requester_dn(&self.config.settings);
         }
         (record.client, record.node) = (context.client.clone(), context.node.clone());
+        record.session = context.session.clone();
+        record.proxy = self.peer.as_ref().and_then(|peer| peer.proxy.clone()).unwrap_or_default();
         history.append(&mut self.txn, context.mark(), &record)
     }
 }

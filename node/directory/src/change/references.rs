@@ -22,7 +22,7 @@ use crate::tree::{dit, out_of_line};
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::matching::MatchingRule;
-use bindery_model::modify::{ModOp, Modification};
+use bindery_model::modify::{Leniency, ModOp, Modification};
 use bindery_model::schema::{AttrId, Schema};
 use bindery_store::TreeId;
 use std::collections::BTreeSet;
@@ -82,7 +82,8 @@ impl Batch {
         while let Some(mut repair) = self.state.repairs.first().cloned() {
             // The changes appear under the name of the original requester. No rights are checked.
             let identity = Identity::User { dn: repair.by.clone(), id: tables::ROOT_ID };
-            let context = Context { identity, client: repair.client.clone(), node: repair.node.clone(), ..*context };
+            let context = Context::new(identity, context.position, context.time_us, context.random);
+            let context = Context { client: repair.client.clone(), node: repair.node.clone(), ..context };
             let key = tables::repair_key(repair.index);
             if !self.advance(&context, &mut repair)? {
                 self.txn.put(tables::META, &key, &prost::Message::encode_to_vec(&repair))?;
@@ -272,7 +273,7 @@ impl Batch {
         loaded: Loaded,
         steps: Vec<Modification>,
     ) -> Result<(), Stop> {
-        let rewrite = Rewrite::decide(self, id, loaded, steps)?;
+        let rewrite = Rewrite::decide(self, id, loaded, steps, Leniency::default())?;
         rewrite.validate(self)?;
         rewrite.write(self, context, Some(repair.index))
     }

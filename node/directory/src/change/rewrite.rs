@@ -4,15 +4,17 @@ use super::batch::Batch;
 use super::context::Context;
 use super::modify_large::{self, LargeChange};
 use super::recording::Changed;
+use super::relax;
 use super::validate::{self, modify_error};
+use crate::access::{Rights, Table};
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::history::Cause;
 use crate::tree::name;
 use crate::tree::stored::{self, Loaded};
 use bindery_model::SchemaViolation;
 use bindery_model::dn::{Dn, Rdn};
-use bindery_model::entry::{Attribute, Entry};
-use bindery_model::modify::{ModOp, Modification, apply_modifications};
+use bindery_model::entry::{Attribute, AttributeDescription, Entry};
+use bindery_model::modify::{Leniency, ModOp, Modification, apply_leniently};
 use bindery_model::schema::{AttrId, ObjectClassId, Schema};
 
 /// A modification that has been computed but not written.
@@ -23,6 +25,8 @@ pub(super) struct Rewrite {
     /// The attributes in `entry` that a step names.
     pub(super) in_line: Vec<AttrId>,
     pub(super) large: Vec<LargeChange>,
+    /// See [`relax::overrides`].
+    overrides: Vec<Attribute>,
 }
 
 impl Rewrite {
@@ -31,8 +35,9 @@ impl Rewrite {
         id: u64,
         mut old: Loaded,
         mut steps: Vec<Modification>,
+        leniency: Leniency,
     ) -> Result<Rewrite, Stop> {
-        let large = modify_large::decide(batch, id, &mut old, &steps)?;
+        let large = modify_large::decide(batch, id, &mut old, &steps, leniency)?;
         steps.retain(|step| old.large.iter().all(|(own, _)| *own != step.description));
         // Values that are about to be replaced may have megabytes.
         let copy = |own: &Attribute| match steps.iter().find(|step| step.description == own.description) {
@@ -41,8 +46,27 @@ impl Rewrite {
         };
         let mut entry = Entry { attributes: old.entry.attributes.iter().map(copy).collect() };
         let in_line = steps.iter().map(|step| step.description.id).collect();
-        apply_modifications(&mut entry, steps, &batch.config.schema).map_err(modify_error)?;
-        Ok(Rewrite { id, old, entry, in_line, large })
+        apply_leniently(&mut entry, steps, &batch.config.schema, leniency).map_err(modify_error)?;
+        Ok(Rewrite { id, old, entry, in_line, large, overrides: Vec::new() })
+    }
+
+    /// Applies the relax control to a request that names the attributes `given`. A requester that
+    /// manages the entry may also change its structural class.
+    pub(super) fn relax(
+        &mut self,
+        batch: &mut Batch,
+        given: &[AttributeDescription],
+        rights: &Table,
+    ) -> Result<(), Stop> {
+        let (schema, operational) = (batch.config.schema.clone(), batch.operational);
+        self.overrides = relax::overrides(given.iter(), &self.entry, rights, &schema)?;
+        let uuids = self.overrides.iter().filter(|own| operational.is_uuid(own.description.id));
+        batch.require_free_uuids(uuids.flat_map(|own| &own.values), Some(self.id))?;
+        if rights.entry.has(Rights::MANAGE) {
+            let class = structural_class(batch, self.id, &self.old, &self.entry, &self.large)?;
+            operational.set_structural(&mut self.entry, schema.object_class_by_id(class).map_or("", |own| own.name()));
+        }
+        Ok(())
     }
 
     /// Checks the result against the entry's RDN and the schema.
@@ -56,8 +80,9 @@ impl Rewrite {
     /// Writes the entry, or refuses it before the first write if it is too large. `repair` is the
     /// log index of the rename or deletion that has caused the change.
     pub(super) fn write(self, batch: &mut Batch, context: &Context, repair: Option<u64>) -> Result<(), Stop> {
-        let Rewrite { id, old, mut entry, large, .. } = self;
+        let Rewrite { id, old, mut entry, large, overrides, .. } = self;
         batch.touch(context, &mut entry);
+        relax::prevail(overrides, &mut entry);
         entry.arrange(&batch.config.schema);
         let mut kept = old.large.clone();
         modify_large::resize(&mut kept, &large);
@@ -109,7 +134,25 @@ fn check_against(schema: &Schema, old: &Entry, new: &Entry) -> Result<ObjectClas
 }
 
 /// Checks the modified `entry` against the schema, together with the pending out-of-line
-/// `changes`. The structural class must not change (RFC 4512 2.4.2).
+/// `changes`, and returns its structural class.
+fn structural_class(
+    batch: &Batch,
+    id: u64,
+    loaded: &Loaded,
+    entry: &Entry,
+    changes: &[LargeChange],
+) -> Result<ObjectClassId, Stop> {
+    let schema = &*batch.config.schema;
+    let structural = if loaded.large.is_empty() {
+        check_against(schema, &loaded.entry, entry)
+    } else {
+        let whole = modify_large::represented(&batch.txn, id, entry, &loaded.large, changes)?;
+        schema.check_entry(&whole).map(|checked| checked.structural)
+    };
+    Ok(structural.map_err(validate::schema_error)?)
+}
+
+/// Works like [`structural_class`], which must not change (RFC 4512 2.4.2).
 pub(crate) fn check_changed(
     batch: &Batch,
     id: u64,
@@ -118,13 +161,7 @@ pub(crate) fn check_changed(
     changes: &[LargeChange],
 ) -> Result<(), Stop> {
     let schema = &*batch.config.schema;
-    let structural = if loaded.large.is_empty() {
-        check_against(schema, &loaded.entry, entry)
-    } else {
-        let whole = modify_large::represented(&batch.txn, id, entry, &loaded.large, changes)?;
-        schema.check_entry(&whole).map(|checked| checked.structural)
-    };
-    let class = schema.object_class_by_id(structural.map_err(validate::schema_error)?);
+    let class = schema.object_class_by_id(structural_class(batch, id, loaded, entry, changes)?);
     let Some(before) = batch.operational.structural(entry) else {
         return Ok(());
     };

@@ -85,6 +85,36 @@ pub struct ModifyDn {
     pub new_superior: Option<String>,
 }
 
+/// The LDAP controls that change how a write is applied.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct WriteControls {
+    /// Return the entry as it was before the change, or after it (RFC 4527).
+    #[prost(message, optional, tag = "1")]
+    pub pre_read: Option<ReadWanted>,
+    #[prost(message, optional, tag = "2")]
+    pub post_read: Option<ReadWanted>,
+    /// Ignore values that a modify adds again, or deletes although they are absent.
+    #[prost(bool, tag = "3")]
+    pub permissive: bool,
+    /// Let a requester with `manage` set timestamps and the like, and change the structural class.
+    #[prost(bool, tag = "4")]
+    pub relaxed: bool,
+    /// Make all checks, but change nothing.
+    #[prost(bool, tag = "5")]
+    pub no_op: bool,
+}
+
+/// The request for a copy of an entry.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ReadWanted {
+    /// The attribute list, as in a search.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub attributes: Vec<Vec<u8>>,
+    /// Refuse the change if there can be no copy.
+    #[prost(bool, tag = "2")]
+    pub critical: bool,
+}
+
 /// Controls how a block treats an entry whose DN already exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]

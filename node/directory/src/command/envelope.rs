@@ -4,9 +4,9 @@ use super::account::{AccountUnlock, PasswordRehash, PasswordTried};
 use super::bulk_load::{LoadAbort, LoadBegin, LoadCommit, LoadRenew};
 use super::cluster::{ClockAccept, FeatureRaise, SessionOpen, Upkeep, Verify};
 use super::configure::{Bootstrap, SchemaAdd, SchemaDrop, SetAdmin, SetSetting, Suffix};
-use super::entry::{Add, AddBlock, ChangeKind, Delete, Modify, ModifyDn};
+use super::entry::{Add, AddBlock, ChangeKind, Delete, Modify, ModifyDn, WriteControls};
 use super::index::{IndexBuild, IndexChange};
-use crate::access::Identity;
+use crate::access::{Identity, Peer};
 use crate::error::{OpError, OpErrorKind};
 use bindery_model::filter::Filter;
 use bytes::Bytes;
@@ -19,7 +19,10 @@ pub const ENTRIES_MAX: usize = 1000;
 pub const COMMAND_BYTES_MAX: usize = 20 << 20;
 /// The highest feature level that this release can apply. Each command states the level that it
 /// needs, and every node refuses it while the replicated level is lower.
-pub const FEATURE_LEVEL: u32 = 3;
+pub const FEATURE_LEVEL: u32 = 4;
+/// The feature level from which apply knows transactions, the controls of writes, and all of
+/// slapd's access rules.
+pub const PROTOCOL_LEVEL: u32 = 4;
 
 /// A change to the directory.
 #[derive(Clone, PartialEq, Message)]
@@ -32,7 +35,7 @@ pub struct Command {
     pub requester: Option<Requester>,
     #[prost(
         oneof = "Operation",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 40, 42, 43, 50, 51, 52, 60"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 40, 42, 43, 50, 51, 52, 60, 70"
     )]
     pub operation: Option<Operation>,
     /// Makes it safe to retry the command if its outcome is unknown. Idempotent commands omit it.
@@ -44,6 +47,15 @@ pub struct Command {
     /// The address of the client, for the history.
     #[prost(string, tag = "5")]
     pub client: String,
+    /// The client's connection, if the access rules ask about it or the client acts as someone
+    /// else. This field and the next two count only from feature level 4.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub peer: Option<Box<Peer>>,
+    #[prost(message, optional, boxed, tag = "7")]
+    pub controls: Option<Box<WriteControls>>,
+    /// The end user's session as the client has described it, for the history.
+    #[prost(string, tag = "8")]
+    pub session: String,
     /// A hash that becomes the administrator's password if the operation succeeds. A write to the
     /// administrator's entry sets it, so that both change together. Needs feature level 3.
     #[prost(bytes = "vec", optional, tag = "9")]
@@ -61,9 +73,18 @@ impl Command {
             Some(Operation::Modify(modify)) => {
                 modify.changes.iter().any(|change| change.kind != ChangeKind::Delete as i32)
             }
+            Some(Operation::Transaction(transaction)) => transaction.updates.iter().any(Command::needs_disk_space),
             _ => false,
         }
     }
+}
+
+/// Applies adds, deletes, modifies and renames in order, all or nothing (RFC 5805).
+#[derive(Clone, PartialEq, Message)]
+pub struct Transaction {
+    /// At most [`ENTRIES_MAX`]. Each has its own requester and controls.
+    #[prost(message, repeated, tag = "1")]
+    pub updates: Vec<Command>,
 }
 
 /// Identifies a command within the proposing node's session, so that it is applied only once even
@@ -90,9 +111,12 @@ pub struct Requester {
     /// DN of the bound entry.
     #[prost(string, tag = "2")]
     pub dn: String,
-    /// Id of the bound entry, or 0 for an anonymous client or the administrator.
+    /// Id of the bound entry, or 0 if there is none.
     #[prost(uint64, tag = "3")]
     pub id: u64,
+    /// Set for [`Identity::External`], to its `is_user`.
+    #[prost(bool, optional, tag = "4")]
+    pub external: Option<bool>,
 }
 
 impl Requester {
@@ -100,13 +124,18 @@ impl Requester {
         match identity {
             Identity::Anonymous => Requester::default(),
             Identity::Admin => Requester { admin: true, ..Requester::default() },
-            Identity::User { dn, id } => Requester { admin: false, dn: dn.clone(), id: *id },
+            Identity::User { dn, id } => Requester { dn: dn.clone(), id: *id, ..Requester::default() },
+            Identity::External { dn, is_user } => {
+                Requester { dn: dn.clone(), external: Some(*is_user), ..Requester::default() }
+            }
         }
     }
 
     pub fn identity(&self) -> Identity {
         if self.admin {
             Identity::Admin
+        } else if let Some(is_user) = self.external {
+            Identity::External { dn: self.dn.clone(), is_user }
         } else if self.id == 0 {
             Identity::Anonymous
         } else {
@@ -215,13 +244,17 @@ pub enum Operation {
     /// Continues to update references and to trim the history. Needs feature level 2.
     #[prost(message, tag = "60")]
     Upkeep(Upkeep),
+    /// Needs feature level 4.
+    #[prost(message, tag = "70")]
+    Transaction(Transaction),
 }
 
 impl Command {
-    /// Creates a command at feature level 1, which every release supports.
+    /// Creates a command at feature level 1, which every release supports, unless the identity
+    /// needs a higher one.
     pub fn new(identity: &Identity, operation: Operation) -> Command {
         Command {
-            level: 1,
+            level: if matches!(identity, Identity::External { .. }) { PROTOCOL_LEVEL } else { 1 },
             requester: Some(Requester::new(identity)),
             operation: Some(operation),
             ..Command::default()

@@ -21,8 +21,13 @@ pub use account::{AccountUnlock, BindVerdict, PasswordEvent, PasswordRehash, Pas
 pub use bulk_load::{Digest, LoadAbort, LoadBegin, LoadBegun, LoadCommit, LoadRenew, LoadTerms};
 pub use cluster::{ClockAccept, FeatureRaise, SessionOpen, Upkeep, Verify};
 pub use configure::{Bootstrap, SchemaAdd, SchemaDefinition, SchemaDrop, SetAdmin, SetSetting, Suffix};
-pub use entry::{Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ExistingMode, Modify, ModifyDn};
-pub use envelope::{COMMAND_BYTES_MAX, Command, ENTRIES_MAX, FEATURE_LEVEL, Once, Operation, Requester};
+pub use entry::{
+    Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ExistingMode, Modify, ModifyDn, ReadWanted,
+    WriteControls,
+};
+pub use envelope::{
+    COMMAND_BYTES_MAX, Command, ENTRIES_MAX, FEATURE_LEVEL, Once, Operation, PROTOCOL_LEVEL, Requester, Transaction,
+};
 pub use index::{BuildRange, IndexBuild, IndexChange, PostingList};
 pub use log_entry::{Body, LogEntry, Stamp};
-pub use reply::{Done, Outcome, Refusal, Reply, ReplyMessage};
+pub use reply::{Done, Outcome, ReadEntry, Refusal, Reply, ReplyMessage};

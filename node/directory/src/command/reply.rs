@@ -2,6 +2,7 @@
 
 use super::account::BindVerdict;
 use super::bulk_load::LoadBegun;
+use super::entry::AttributeValues;
 use crate::error::{OpError, OpErrorKind};
 use bytes::Bytes;
 use prost::Message;
@@ -57,6 +58,24 @@ pub struct Done {
     /// If not 0, references are still being updated: see `ReadView::is_repairing`.
     #[prost(uint64, tag = "40")]
     pub repair: u64,
+    /// The copies that the pre-read and post-read controls have asked for.
+    #[prost(message, repeated, tag = "50")]
+    pub reads: Vec<ReadEntry>,
+}
+
+/// A copy of an entry, with the values that the requester may read.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ReadEntry {
+    /// In a transaction, the zero-based index of the update.
+    #[prost(uint32, tag = "1")]
+    pub update: u32,
+    /// The copy was taken after the change.
+    #[prost(bool, tag = "2")]
+    pub is_after: bool,
+    #[prost(string, tag = "3")]
+    pub dn: String,
+    #[prost(message, repeated, tag = "4")]
+    pub attributes: Vec<AttributeValues>,
 }
 
 /// The encoded form of an [`OpError`].
@@ -71,7 +90,7 @@ pub struct Refusal {
     /// The message for the client.
     #[prost(string, tag = "3")]
     pub diagnostic: String,
-    /// For a block, the zero-based index of the entry that was refused.
+    /// For a block or a transaction, the zero-based index of the part that was refused.
     #[prost(uint32, optional, tag = "4")]
     pub entry: Option<u32>,
 }
@@ -84,7 +103,7 @@ pub enum Reply {
     /// The command was refused and changed nothing.
     Refused {
         error: OpError,
-        /// For a block, the zero-based index of the entry that was refused.
+        /// For a block or a transaction, the zero-based index of the part that was refused.
         entry: Option<u32>,
     },
 }

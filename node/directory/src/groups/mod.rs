@@ -16,5 +16,5 @@ mod values;
 pub(crate) use membership::{GroupCache, GroupSource, Groups, Member, Visibility};
 pub(crate) use repair::Repair;
 pub(crate) use rules::{GroupRules, Link};
-pub(crate) use url::MemberUrl;
+pub(crate) use url::{LocalUrl, MemberUrl};
 pub(crate) use values::WithGroups;

@@ -10,6 +10,37 @@ use percent_encoding::percent_decode_str;
 /// Limits the filter, which runs for every entry whose `memberOf` is read.
 const URL_BYTES_MAX: usize = 8 << 10;
 
+/// The parts of an LDAP URL that names no host.
+#[derive(Debug, Clone)]
+pub(crate) struct LocalUrl {
+    pub(crate) base: String,
+    pub(crate) lists_attributes: bool,
+    pub(crate) scope: Scope,
+    pub(crate) filter: String,
+}
+
+impl LocalUrl {
+    pub(crate) fn parse(text: &str) -> Result<LocalUrl, String> {
+        let local = text.trim().split_once(":///").filter(|(scheme, _)| scheme.eq_ignore_ascii_case("ldap"));
+        let mut parts = local.ok_or("it must start with ldap:/// and name no host")?.1.split('?');
+        let mut part = || percent_decode_str(parts.next().unwrap_or_default()).decode_utf8_lossy();
+        let (base, attributes, scope, filter) = (part(), part(), part(), part());
+        let scope = match scope.to_ascii_lowercase().as_str() {
+            "" | "base" => Scope::Base,
+            "one" | "onelevel" => Scope::OneLevel,
+            "sub" | "subtree" => Scope::Subtree,
+            "children" | "subordinate" => Scope::Subordinates,
+            other => return Err(format!("the scope must be base, one or sub, not {other:?}")),
+        };
+        let filter = match &*filter {
+            "" => "(objectClass=*)".to_owned(),
+            text if text.starts_with('(') => text.to_owned(),
+            text => format!("({text})"),
+        };
+        Ok(LocalUrl { base: base.into_owned(), lists_attributes: !attributes.is_empty(), scope, filter })
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct MemberUrl {
     pub(crate) base: NormDn,
@@ -25,28 +56,13 @@ impl MemberUrl {
         if value.len() > URL_BYTES_MAX {
             return Err(format!("it is longer than {URL_BYTES_MAX} bytes"));
         }
-        let text = String::from_utf8_lossy(value);
-        let local = text.trim().split_once(":///").filter(|(scheme, _)| scheme.eq_ignore_ascii_case("ldap"));
-        let mut parts = local.ok_or("it must start with ldap:/// and name no host")?.1.split('?');
-        let mut part = || percent_decode_str(parts.next().unwrap_or_default()).decode_utf8_lossy();
-        let (base, attributes, scope, filter) = (part(), part(), part(), part());
-        if !attributes.is_empty() {
+        let url = LocalUrl::parse(&String::from_utf8_lossy(value))?;
+        if url.lists_attributes {
             return Err("it lists attributes, which makes it a list and not a group".to_owned());
         }
-        let base = Dn::parse(&*base).and_then(|dn| dn.normalize(schema)).map_err(|error| error.to_string())?;
-        let scope = match scope.to_ascii_lowercase().as_str() {
-            "" | "base" => Scope::Base,
-            "one" | "onelevel" => Scope::OneLevel,
-            "sub" | "subtree" => Scope::Subtree,
-            "children" | "subordinate" => Scope::Subordinates,
-            other => return Err(format!("the scope must be base, one or sub, not {other:?}")),
-        };
-        let filter = match &*filter {
-            "" => Filter::parse("(objectClass=*)"),
-            text if text.starts_with('(') => Filter::parse(text),
-            text => Filter::parse(&format!("({text})")),
-        };
-        let filter = filter.map_err(|error| error.to_string())?.resolve(schema);
+        let base = Dn::parse(&url.base).and_then(|dn| dn.normalize(schema)).map_err(|error| error.to_string())?;
+        let (scope, filter) =
+            (url.scope, Filter::parse(&url.filter).map_err(|error| error.to_string())?.resolve(schema));
         let (mut tested, mut is_computed) = (Vec::new(), rules.are_tested_by(&filter));
         filter.for_each_item(&mut |test, _| {
             tested.extend(&test.ids);

@@ -42,6 +42,12 @@ impl<'a, 'g, R: Records> WithGroups<'a, 'g, R> {
         self.direct.get_or_init(|| self.or_default(self.groups.of(self.member)))
     }
 
+    /// Passes the DN of entry `id` to `visit`, as a value of `attribute`.
+    fn visit_name(&self, attribute: AttrId, id: u64, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
+        let dn = self.or_default(self.groups.dn(id));
+        !self.inner.hides(attribute, Some(dn.as_bytes())) && visit(attribute, dn.as_bytes())
+    }
+
     fn is_member_of(&self, test: &AttributeTest) -> bool {
         test.named == Some(self.groups.source.rules.member_of) && test.options.is_empty()
     }
@@ -63,7 +69,7 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
             return self.inner.any_value(test, visit);
         }
         let member_of = self.groups.source.rules.member_of;
-        self.direct().iter().any(|group| visit(member_of, self.or_default(self.groups.dn(*group)).as_bytes()))
+        self.direct().iter().any(|group| self.visit_name(member_of, *group, visit))
     }
 
     fn any_equal(
@@ -82,9 +88,7 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
             }
             (false, _) => None,
         };
-        found
-            .zip(test.named)
-            .is_some_and(|(id, attribute)| visit(attribute, self.or_default(self.groups.dn(id)).as_bytes()))
+        found.zip(test.named).is_some_and(|(id, attribute)| self.visit_name(attribute, id, visit))
     }
 
     fn in_chain(&self, test: &AttributeTest, key: &[u8]) -> Option<bool> {
@@ -110,5 +114,9 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
 
     fn is_readable(&self, id: AttrId, options: &[String]) -> bool {
         self.inner.is_readable(id, options)
+    }
+
+    fn hides(&self, id: AttrId, value: Option<&[u8]>) -> bool {
+        self.inner.hides(id, value)
     }
 }

@@ -94,4 +94,10 @@ pub struct ChangeRecord {
     /// For [`Cause::Reference`], the log index of the rename or deletion.
     #[prost(uint64, tag = "15")]
     pub caused_by: u64,
+    /// The DN of the client, if it has acted as `by`.
+    #[prost(string, tag = "16")]
+    pub proxy: String,
+    /// The end user's session, as the client has described it.
+    #[prost(string, tag = "17")]
+    pub session: String,
 }

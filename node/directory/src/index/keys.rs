@@ -100,6 +100,11 @@ pub fn ordering_kind(attribute: &AttributeType) -> Kind {
     }
 }
 
+/// Returns whether the keys of an `equality` index sort as `rule` orders the values.
+pub(crate) fn has_same_keys(equality: MatchingRule, rule: MatchingRule) -> bool {
+    equality == rule || ORDERED_EQUALITY.contains(&(equality, rule))
+}
+
 /// Pairs of equality and ordering rules that produce the same keys. A test checks every pair.
 const ORDERED_EQUALITY: [(MatchingRule, MatchingRule); 8] = [
     (MatchingRule::CaseIgnoreMatch, MatchingRule::CaseIgnoreOrderingMatch),

@@ -147,6 +147,11 @@ impl Deltas {
         self.keys.len() + count * size_of::<Delta>() > self.bytes_max
     }
 
+    /// Discards all pending changes.
+    pub(crate) fn discard(&mut self) {
+        (self.keys, self.lists, self.prompt) = Default::default();
+    }
+
     /// Discards the changes to a tree that has been dropped.
     pub(crate) fn forget(&mut self, tree: TreeId) {
         self.lists.remove(&tree);

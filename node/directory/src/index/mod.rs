@@ -16,6 +16,7 @@ pub(crate) mod idset;
 pub mod keys;
 pub(crate) mod list_builder;
 pub(crate) mod maintain;
+pub(crate) mod ordered;
 pub(crate) mod posting;
 pub(crate) mod record;
 pub(crate) mod types;

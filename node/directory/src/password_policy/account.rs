@@ -2,6 +2,7 @@
 //! entry, and finds the account's policy.
 
 use super::policy::PasswordPolicy;
+use crate::command::PROTOCOL_LEVEL;
 use crate::error::DirectoryError;
 use crate::settings::Configuration;
 use crate::tree::dit::{self, Resolved};
@@ -20,6 +21,8 @@ pub(crate) const DISABLED: &str = "nsAccountLock";
 /// The state of an account. Times are in microseconds since 1970, and lists are sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccountState {
+    /// `createTimestamp`.
+    pub created_us: Option<i64>,
     /// `pwdChangedTime`.
     pub changed_us: Option<i64>,
     /// `pwdAccountLockedTime`.
@@ -54,6 +57,7 @@ impl AccountState {
         };
         let time = |name: &str| times(name).first().copied();
         AccountState {
+            created_us: time("createTimestamp"),
             changed_us: time("pwdChangedTime"),
             locked_us: time("pwdAccountLockedTime"),
             delayed_until_us: time("pwdAccountTmpLockoutEnd"),
@@ -155,7 +159,8 @@ pub(crate) fn governing(
     let Some(name) = name else { return Ok(None) };
     let Resolved::Found { id } = dit::resolve(records, settings.naming_contexts(), name)? else { return Ok(None) };
     let policy = stored(records, id, |entry| PasswordPolicy::read(&entry, schema))?;
-    Ok(policy.flatten().map(|policy| (id, policy)))
+    let idles_from_creation = config.feature_level >= PROTOCOL_LEVEL;
+    Ok(policy.flatten().map(|policy| (id, PasswordPolicy { idles_from_creation, ..policy })))
 }
 
 /// Reads account `id`. Returns `None` if the entry does not exist, or if its state does not matter

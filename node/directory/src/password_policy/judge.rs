@@ -117,13 +117,14 @@ impl PasswordPolicy {
         until_us.filter(|until| now_us < *until).map(|_| Lock { until_us })
     }
 
-    /// Returns whether the account has exceeded `pwdMaxIdle`. An account without a recorded login
-    /// is not idle, since it may have been in use.
+    /// Returns whether the account has exceeded `pwdMaxIdle`. Without a recorded login, the time
+    /// counts from its creation or its last new password.
     pub fn is_idle(&self, state: &AccountState, now_us: i64) -> bool {
         // The last login can be up to `note_success_s` later than the recorded one.
         let idle_us = seconds(self.max_idle_s) + seconds(self.note_success_s);
         let notes = self.max_idle_s > 0 && self.note_success_s > 0;
-        notes && state.last_success_us.is_some_and(|last| now_us > last + idle_us)
+        let unused_since = state.created_us.max(state.changed_us).filter(|_| self.idles_from_creation);
+        notes && state.last_success_us.or(unused_since).is_some_and(|last| now_us > last + idle_us)
     }
 
     /// Returns the number of failures that count towards a lockout (7.6).

@@ -52,6 +52,8 @@ pub struct PasswordPolicy {
     pub max_idle_s: u32,
     /// The setting `password.last_success`: the minimum interval between recorded logins.
     pub note_success_s: u32,
+    /// `pwdMaxIdle` also applies to accounts that have never logged in, from feature level 4.
+    pub idles_from_creation: bool,
 }
 
 /// `pwdCheckQuality`: whether new passwords are checked.
@@ -91,6 +93,7 @@ impl Default for PasswordPolicy {
             max_delay_s: 0,
             max_idle_s: 0,
             note_success_s: 0,
+            idles_from_creation: false,
         }
     }
 }
@@ -134,6 +137,7 @@ impl PasswordPolicy {
             max_delay_s: number("pwdMaxDelay"),
             max_idle_s: number("pwdMaxIdle"),
             note_success_s: 0,
+            idles_from_creation: false,
         })
     }
 }

@@ -29,6 +29,15 @@ impl ReadView {
         Ok(password.is_some_and(|password| rights.rights(password).has(Rights::MANAGE)))
     }
 
+    /// Returns the account of entry `id` if it has a password that `identity` may compare, and so
+    /// could learn the account's state by trying.
+    pub fn visible_account(&self, identity: &Identity, id: u64) -> Result<Option<Account>, DirectoryError> {
+        let Some(password) = self.config.schema.attribute_id(b"userPassword") else { return Ok(None) };
+        let is_visible = self.with_entry(id, |entry| entry.has(password))? == Some(true)
+            && self.asker(identity).on_id(id)?.rights(password).has(Rights::COMPARE);
+        if is_visible { self.account(id) } else { Ok(None) }
+    }
+
     /// Returns [`AccountState::access_ends_us`] for entry `id`. The access of a deleted account
     /// has ended.
     pub fn access_ends_us(&self, id: u64) -> Result<Option<i64>, DirectoryError> {

@@ -69,7 +69,7 @@ impl ReadView {
         identity: &Identity,
         filter: &Filter,
     ) -> Result<(), OpError> {
-        require_found(|sink| self.root_dse(filter, &[&b"1.1"[..]], true, server, identity, sink))
+        require_found(|sink| self.root_dse(filter, (&[&b"1.1"[..]], None), true, server, identity, sink))
     }
 }
 

@@ -9,7 +9,7 @@ use crate::tree::full_entry::FullEntry;
 use crate::tree::name_cache::Ancestry;
 use crate::tree::records::Records;
 use crate::tree::tables::ROOT_ID;
-use bindery_model::dn::Dn;
+use bindery_model::dn::{Dn, NormDn};
 use bindery_model::entry::Entry;
 use bindery_model::filter::{AttributeTest, EntryValues, ResolvedFilter, Tri};
 use bindery_model::matching::MatchingRule;
@@ -35,6 +35,11 @@ impl Parent<'_> {
             let _ = self.ancestry.set(ancestry);
         }
         Ok(self.ancestry.get().and_then(|ancestry| ancestry.as_deref()))
+    }
+
+    /// Returns the parent's normalised DN, or `None` for the root.
+    pub(crate) fn norm(&self) -> Result<Option<&NormDn>, DirectoryError> {
+        Ok(self.ancestry()?.and_then(|ancestry| ancestry.norm(self.view.schema())))
     }
 
     pub(crate) fn is_within(&self, ancestor: u64) -> Result<bool, DirectoryError> {
@@ -126,14 +131,19 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> Candidate<'_, R, N> 
         self.whole.failure().map_or(Ok(outcome), Err)
     }
 
-    /// Returns whether the rights on a tested attribute can depend on its options.
-    fn is_tagged(&self, test: &AttributeTest) -> bool {
-        test.ids.iter().any(|id| self.rights.is_tagged(*id))
+    /// Returns whether the rights on a tested attribute can depend on its options or values.
+    fn is_detailed(&self, test: &AttributeTest) -> bool {
+        test.ids.iter().any(|id| self.rights.is_detailed(*id))
+    }
+
+    fn may_search(&self, id: AttrId, options: &[String], value: &[u8]) -> bool {
+        self.rights.on_value(id, options, value, self.whole.schema).has(Rights::SEARCH)
     }
 
     fn any_virtual(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
         let virtuals = self.virtuals.get_or_init(|| Virtuals::of(self.whole.schema));
-        virtuals.tested(test).is_some_and(|(id, kind)| self.virtual_value(kind).is_some_and(|value| visit(id, &value)))
+        let computed = virtuals.tested(test).and_then(|(id, kind)| Some((id, self.virtual_value(kind)?)));
+        computed.is_some_and(|(id, value)| self.may_search(id, &[], &value) && visit(id, &value))
             || self.inherited.as_ref().is_some_and(|inherited| inherited.any_value(test, visit))
     }
 
@@ -145,8 +155,8 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> Candidate<'_, R, N> 
 
 impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Candidate<'_, R, N> {
     fn any_value(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
-        let found = match self.is_tagged(test) {
-            true => self.whole.any_visible(test, |own| self.rights.on(&own.description()).has(Rights::SEARCH), visit),
+        let found = match self.is_detailed(test) {
+            true => self.whole.any_visible(test, |own, value| self.may_search(own.id, &own.options, value), visit),
             false => self.whole.any_value(test, visit),
         };
         found || self.any_virtual(test, visit)
@@ -159,7 +169,9 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Cand
         key: &[u8],
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
-        if self.is_tagged(test) {
+        // A lookup in a large group must not turn into a scan because of a rule about writes.
+        let is_open = |id: &AttrId| self.rights.variants(*id).all(|own| own.has(Rights::SEARCH));
+        if self.is_detailed(test) && !test.ids.iter().all(is_open) {
             return self.any_value(test, visit);
         }
         self.whole.any_equal(test, rule, key, visit) || self.any_virtual(test, visit)
@@ -167,10 +179,17 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Cand
 
     fn any_dn_value(&self, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
         let Some(dn) = self.whole.kept((self.dn)()) else { return false };
-        any_value_of_name(&dn, self.whole.schema, visit)
+        any_value_of_name(&dn, self.whole.schema, &mut |id, value| !self.hides(id, Some(value)) && visit(id, value))
     }
 
     fn is_readable(&self, id: AttrId, options: &[String]) -> bool {
-        self.rights.with_options(id, options).has(Rights::SEARCH)
+        self.rights.bounds(id, options).ever.has(Rights::SEARCH)
+    }
+
+    fn hides(&self, id: AttrId, value: Option<&[u8]>) -> bool {
+        let bounds = self.rights.bounds(id, &[]);
+        bounds.ever.has(Rights::SEARCH)
+            && !bounds.always.has(Rights::SEARCH)
+            && value.is_none_or(|value| !self.may_search(id, &[], value))
     }
 }

@@ -23,7 +23,8 @@ impl ReadView {
     pub fn compare(&self, name: &str, description: &str, value: &[u8], identity: &Identity) -> Result<bool, OpError> {
         let (asker, schema) = (self.asker(identity), &*self.config.schema);
         let description = parse_description(description, schema);
-        let (id, rights) = self.compared_entry(name, description.as_ref().ok(), &asker)?;
+        let (id, rights) = self.compared_entry(name, description.as_ref().ok(), value, &asker)?;
+        let may_compare = |id, options: &[String]| rights.on_value(id, options, value, schema).has(Rights::COMPARE);
         let description = description?;
         let attribute = attribute_type(&description, schema)?;
         // Copy the entry, because out-of-line values and groups are read from other pages.
@@ -31,7 +32,7 @@ impl ReadView {
             self.store.get_vec(ID2ENTRY, &tables::id_key(id)).map_err(DirectoryError::from)?.unwrap_or_default();
         let entry = stored::parse(id, &bytes)?;
         if Some(attribute.id) == schema.object_class_attribute()
-            && rights.rights(attribute.id).has(Rights::COMPARE)
+            && may_compare(attribute.id, &[])
             && let Some(class) = schema.object_class_id(value.trim_ascii())
         {
             // Superclasses are implied (RFC 4512 3.3).
@@ -57,10 +58,10 @@ impl ReadView {
         let groups = self.groups(&asker).filter(|_| description.options.is_empty());
         let inherits = description.options.is_empty() && !self.collections()?.is_empty();
         let mut inherited = if inherits { self.inherited(name, &entry)? } else { Entry::new() };
-        inherited.attributes.retain(|own| rights.on(&own.description).has(Rights::COMPARE));
+        inherited.attributes.retain(|own| may_compare(own.description.id, &own.description.options));
         let (mut found, mut equal) = (false, false);
         for &subtype in schema.subtypes(attribute.id) {
-            if !rights.with_options(subtype, &description.options).has(Rights::COMPARE) {
+            if !may_compare(subtype, &description.options) {
                 continue;
             }
             if let Some(kind) = virtuals.get(subtype) {
@@ -83,7 +84,7 @@ impl ReadView {
             found |= inherited.has(subtype);
             equal |= inherited.values_of(subtype).any(is_equal);
             let named = entry.attribute(subtype).filter(|own| own.has_options(&description.options));
-            for own in named.filter(|own| rights.on(&own.description()).has(Rights::COMPARE)) {
+            for own in named.filter(|own| may_compare(subtype, &own.description().options)) {
                 found = true;
                 equal |= match own.out_of_line() {
                     None => own.values().any(is_equal),
@@ -103,11 +104,12 @@ impl ReadView {
         &self,
         name: &str,
         description: Option<&AttributeDescription>,
+        value: &[u8],
         asker: &Asker<'a, View>,
     ) -> Result<(u64, Granted<'a>), OpError> {
         if let (Ok(id), Some(description)) = (self.locate(name, asker.identity()), description) {
             let rights = asker.on_id(id)?;
-            if rights.on(description).has(Rights::COMPARE) {
+            if rights.on_value(description.id, &description.options, value, self.schema()).has(Rights::COMPARE) {
                 return Ok((id, rights));
             }
         }

@@ -20,6 +20,8 @@ pub enum SearchItem<'a> {
         dn: &'a str,
         /// The attributes as concatenated PartialAttribute elements, ready to send.
         attributes: &'a [u8],
+        /// The entries that it refers to, if the request has asked for them.
+        dereferenced: &'a [Dereferenced],
     },
     /// A continuation reference (RFC 4511 4.5.3) for a referral object in scope.
     Reference {
@@ -105,19 +107,35 @@ impl Picker {
         }
         let mut each = |attribute: StoredAttribute<'_>, all: bool| {
             let wanted = all || selection.names(attribute.id(), |options| attribute.has_options(options));
-            let is_shown = || match rights.is_tagged(attribute.id()) {
+            if !wanted {
+                return Ok(());
+            }
+            let mut tests_values = selection.tests_values();
+            let is_shown = match rights.is_detailed(attribute.id()) {
+                true if self.skipped.contains(&attribute.id()) => false,
+                true if types_only => rights.on(&attribute.description()).has(Rights::READ),
                 true => {
-                    rights.on(&attribute.description()).has(Rights::READ) && !self.skipped.contains(&attribute.id())
+                    let bounds = rights.bounds(attribute.id(), &attribute.description().options);
+                    tests_values |= !bounds.always.has(Rights::READ);
+                    bounds.ever.has(Rights::READ)
                 }
                 false => self.exceptions.contains(&attribute.id()) != sees_rest,
             };
-            if !wanted || !is_shown() {
+            if !is_shown {
                 return Ok(());
             }
             let Some(attribute_type) = view.config.schema.attribute_by_id(attribute.id()) else { return Ok(()) };
             let name = attribute_type.name();
             match attribute.out_of_line() {
                 _ if types_only => attribute.put_ber_type(name, &mut self.made),
+                _ if tests_values => {
+                    let description = attribute.description();
+                    let is_sent = |value: &[u8]| {
+                        rights.on_value(description.id, &description.options, value, view.schema()).has(Rights::READ)
+                            && selection.selects_value(&description, value, view.schema())
+                    };
+                    return put_some(view, id, &attribute, attribute_type, is_sent, &mut self.made);
+                }
                 None => match respelled(view, attribute_type, attribute.values()) {
                     None => attribute.put_ber(name, &mut self.made),
                     Some(set) => {
@@ -144,6 +162,33 @@ impl Picker {
     pub(crate) fn make(&mut self, description: &str, values: &[&[u8]]) {
         put_partial_attribute(description, values, &mut self.made);
     }
+}
+
+/// Appends the values that `is_sent` accepts. Leaves the attribute out if there are none.
+fn put_some(
+    view: &ReadView,
+    id: u64,
+    attribute: &StoredAttribute<'_>,
+    attribute_type: &AttributeType,
+    is_sent: impl Fn(&[u8]) -> bool,
+    out: &mut Vec<u8>,
+) -> Result<(), DirectoryError> {
+    let mut set = Vec::new();
+    let mut put = |value: &[u8]| {
+        if is_sent(value) {
+            put_value(view.respelled(attribute_type, value).as_deref().unwrap_or(value), &mut set);
+        }
+        false
+    };
+    match attribute.out_of_line() {
+        None => attribute.values().any(&mut put),
+        Some(_) => out_of_line::any_of(&view.store, id, attribute, &mut put)?,
+    };
+    if !set.is_empty() {
+        attribute.put_ber_head(attribute_type.name(), set.len(), out);
+        out.append(&mut set);
+    }
+    Ok(())
 }
 
 /// Appends an out-of-line attribute. It is large, so its space is reserved in one step.
@@ -179,4 +224,14 @@ fn respelled(view: &ReadView, attribute: &AttributeType, values: Values<'_>) -> 
         put_value(view.respelled(attribute, value).as_deref().unwrap_or(value), &mut set);
     }
     Some(set)
+}
+
+/// One value that has been followed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Dereferenced {
+    /// The index of the `Dereference` in the request.
+    pub asked: usize,
+    pub dn: Vec<u8>,
+    /// Concatenated PartialAttribute elements. Empty if the entry is missing or hidden.
+    pub attributes: Vec<u8>,
 }

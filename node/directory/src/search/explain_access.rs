@@ -1,6 +1,6 @@
 //! Explains an access decision, to help administrators debug their rules.
 
-use crate::access::{Identity, Rights, Table};
+use crate::access::{Identity, Peer, Rights, Table};
 use crate::error::{OpError, OpErrorKind};
 use crate::state::view::ReadView;
 use bindery_model::entry::AttributeDescription;
@@ -17,7 +17,7 @@ pub struct AccessExplanation {
 
 impl ReadView {
     /// Returns the rights of `identity` on `attribute` of the entry `dn`, or on the entry itself
-    /// if no attribute is given.
+    /// if no attribute is given. Assumes a connection over TLS from an address that no rule names.
     ///
     /// # Errors
     /// Returns `NoSuchObject`, `UndefinedAttributeType`, `InvalidDnSyntax` or a store error.
@@ -34,7 +34,8 @@ impl ReadView {
             AttributeDescription::parse(name.as_bytes(), &self.config.schema).map_err(unknown)
         });
         let attribute = attribute.transpose()?;
-        let asker = self.asker(identity);
+        let view = self.clone().for_peer(Peer::stranger());
+        let asker = view.asker(identity);
         let rights = asker.on_id(id)?;
         let rule = if *identity == Identity::Admin { None } else { asker.deciding(id, attribute.as_ref())? };
         let on = |table: &Table| attribute.as_ref().map_or(table.entry, |own| table.on(own));

@@ -1,6 +1,6 @@
 //! Checks what a change of the access rules would reveal.
 
-use crate::access::{AccessRules, Asker, Identity, Lookup, PASSWORD_ATTRIBUTES, Rights, Subject, Table};
+use crate::access::{AccessRules, Asker, Identity, Lookup, PASSWORD_ATTRIBUTES, Peer, Rights, Subject, Table};
 use crate::error::DirectoryError;
 use crate::settings::Settings;
 use crate::state::view::ReadView;
@@ -26,7 +26,7 @@ pub struct Exposure {
 }
 
 fn shows(table: &Table, attribute: &AttributeType) -> bool {
-    table.entry.has(Rights::READ) && table.rights(attribute.id).has(Rights::READ)
+    table.entry.has(Rights::READ) && table.variants(attribute.id).any(|own| own.has(Rights::READ))
 }
 
 impl ReadView {
@@ -53,17 +53,22 @@ impl ReadView {
         settings: &Settings,
         identity: &Identity,
     ) -> Result<Option<(&AttributeType, String)>, DirectoryError> {
+        let peer = Peer::stranger();
         let asker = Asker::new(
             rules,
             identity,
-            Lookup { contexts: settings.naming_contexts(), ..self.config.lookup(&self.store, &self.repairs) },
+            Lookup {
+                contexts: settings.naming_contexts(),
+                peer: Some(&peer),
+                ..self.config.lookup(&self.store, &self.repairs)
+            },
         );
         let secrets: Vec<_> =
             PASSWORD_ATTRIBUTES.iter().filter_map(|name| self.config.schema.attribute(name)).collect();
         let Some(&password) = secrets.first().filter(|_| asker.may_anywhere(Rights::READ)) else { return Ok(None) };
         // Test a hypothetical entry first, since the real ones may be loaded later. Rules that
         // protect passwords only in some places can be judged only on real entries.
-        if rules.plain.is_some() || !rules.mentioned.contains(&password.id) {
+        if rules.plain().is_some() || !rules.mentions(password.id) {
             let empty: Entry = Entry { attributes: Vec::new() };
             for context in settings.naming_contexts() {
                 let dn = || Ok(format!("{STRANGER},{}", context.dn));
@@ -95,12 +100,8 @@ impl ReadView {
     /// Returns true if the rules of `settings` provably reveal nothing that the current rules
     /// hide.
     pub fn reveals_nothing(&self, settings: &Settings) -> bool {
-        let (Some(now), Some(next)) = (
-            &self.config.access.plain,
-            AccessRules::new(&settings.access_rules_at(self.feature_level()), &self.config.schema).plain,
-        ) else {
-            return false;
-        };
+        let next = AccessRules::new(&settings.access_rules_at(self.feature_level()), &self.config.schema);
+        let (Some(now), Some(next)) = (self.config.access.plain(), next.plain()) else { return false };
         now.anonymous.shows_all_of(&next.anonymous)
             && now.other.shows_all_of(&next.other)
             && now.own.shows_all_of(&next.own)

@@ -8,7 +8,7 @@ use super::candidate::{LOOKS_MAX, too_costly};
 use super::emit::Picker;
 use super::image::{Image, STAMPS, Source};
 use super::present::{Presenter, Shown};
-use super::request::SearchRequest;
+use super::request::{Matcher, SearchRequest};
 use super::selection::Selection;
 use crate::access::{Dependence, Identity, Rights, Subject, no_access};
 use crate::error::{DirectoryError, OpError};
@@ -77,8 +77,10 @@ impl ReadView {
         follow: impl FnOnce(&mut Feed<'_>) -> Result<T, OpError>,
     ) -> Result<T, OpError> {
         let (schema, asker) = (&*self.config.schema, self.asker(identity));
-        let selection = Selection::parse(request.selection.iter().copied(), schema);
-        let presenter = Presenter::new(self, &asker, request, request.filter.resolve_request(schema), selection)?;
+        let selection =
+            Selection::parse(request.selection.iter().copied(), schema).matching(request.extras.matched_values, schema);
+        let matcher = Matcher::new(request.filter.resolve_request(schema));
+        let presenter = Presenter::new(self, &asker, request, &matcher, selection)?;
         let base = Name::parse(request.base, schema)?.norm;
         follow(&mut Feed {
             view: self,
@@ -140,6 +142,8 @@ impl Feed<'_> {
             (RecordKind::BulkLoad, _) => Ok(true),
             (RecordKind::Setting, _) => Ok(is_restricted && sets("access.")
                 || sets("groups.") && (uses_groups || self.view.config.groups.is_none())),
+            // Replicas know an entry by its UUID, which the relax control can change.
+            (RecordKind::Modify, _) if record.differences.iter().any(|own| own.attribute == "entryUUID") => Ok(true),
             _ if uses_groups && (record.affects_groups || self.follows_groups_of(record)) => Ok(true),
             _ if !self.has_usable_names(record) => Ok(true),
             (_, Some(old_dn)) if record.has_children => {

@@ -10,7 +10,7 @@ impl ReadView {
         let defaults = match identity {
             Identity::Admin => return Ok(Limits::default()),
             Identity::Anonymous => self.config.settings.in_force().anonymous,
-            Identity::User { .. } => self.config.settings.in_force().bound,
+            Identity::User { .. } | Identity::External { .. } => self.config.settings.in_force().bound,
         };
         let overrides = match &self.config.limits {
             Some(rules) => rules.find(identity, self.config.lookup(&self.store, &self.repairs), base)?,

@@ -136,14 +136,17 @@ impl ReadView {
             || self.config.settings.in_force().note_success_s.is_some();
         let (mut passwords, mut has_account) = (Vec::new(), remembers);
         if let Some(attribute) = self.config.schema.attribute_id(b"userPassword")
-            && let rights = self.asker(&Identity::Anonymous).on_id(id)?
-            && rights.rights(attribute).has(Rights::AUTH)
+            && let rights = self.asker(&Identity::Anonymous).on_named(id, &name.norm)?
+            && rights.bounds(attribute, &[]).ever.has(Rights::AUTH)
         {
             let telling = [b"pwdPolicySubentry", DISABLED.as_bytes()].map(|name| self.config.schema.attribute_id(name));
             let values = self.with_entry(id, |entry| {
                 has_account |= entry.operational_attributes().any(|own| telling.contains(&Some(own.id())));
-                let usable = entry.attribute(attribute).filter(|own| rights.on(&own.description()).has(Rights::AUTH));
-                usable.flat_map(|own| own.values()).map(<[u8]>::to_vec).collect::<Vec<_>>()
+                let values = entry.attribute(attribute).flat_map(|own| own.values().map(move |value| (own, value)));
+                let usable = values.filter(|(own, value)| {
+                    rights.on_value(attribute, &own.description().options, value, self.schema()).has(Rights::AUTH)
+                });
+                usable.map(|(_, value)| value.to_vec()).collect::<Vec<_>>()
             });
             passwords = values?.unwrap_or_default();
         }

@@ -11,16 +11,20 @@
 //! * `lookup`, `compare`, `account` and `assertion`, which read single entries.
 //! * `limits`, `explain_access` and `exposure`, which query the limit and access rules.
 //! * `decoy` and `password_rules`, which serve logins and password changes.
+//! * `sort` and `dereference`, for the controls of those names.
+//! * `authorize`, which maps names to identities and decides who may act as whom.
 //! * `walk`, which traverses a subtree for a dump.
 
 pub(crate) mod account;
 pub(crate) mod alias;
 pub(crate) mod assertion;
+mod authorize;
 pub(crate) mod candidate;
 mod collective;
 mod compare;
 mod decoy;
 mod definitions;
+pub(crate) mod dereference;
 pub(crate) mod emit;
 pub(crate) mod explain_access;
 pub(crate) mod exposure;
@@ -30,6 +34,7 @@ pub(crate) mod history;
 mod image;
 pub(crate) mod limits;
 pub(crate) mod lookup;
+mod order;
 mod password_rules;
 pub mod plan;
 mod prepare;
@@ -39,6 +44,7 @@ pub(crate) mod request;
 pub(crate) mod root_dse;
 pub(crate) mod run;
 pub(crate) mod selection;
+pub(crate) mod sort;
 mod special;
 mod spelling;
 pub(crate) mod strategy;

@@ -1,5 +1,6 @@
 //! The first steps of a search: resolving its base and planning its filter.
 
+use super::alias::Beyond;
 use super::candidate::{LOOKS_AT_ONCE, too_costly};
 use super::group_plan::GroupPlanner;
 use super::lookup::no_rights;
@@ -10,6 +11,7 @@ use super::strategy::{self, Candidates, Pages, Walk};
 use super::virtuals::{Virtual, Virtuals};
 use crate::access::{self, Asker, Identity, Rights};
 use crate::error::{DirectoryError, OpError};
+use crate::index::idset::IdSet;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
@@ -23,6 +25,7 @@ use bindery_model::matching::MatchingRule;
 use bindery_model::schema::AttrId;
 use bindery_store::View;
 use std::cell::Cell;
+use std::sync::Arc;
 
 /// Up to this many candidates are tested for `memberOf` without reading the group.
 const TESTED_RATHER_THAN_LISTED: u64 = 16;
@@ -123,6 +126,41 @@ impl ReadView {
         plan::choose(&planner, resolved)
     }
 
+    /// Plans the filter, and returns the candidates from id `pages.from` upwards.
+    pub(super) fn planned_candidates(
+        &self,
+        request: &SearchRequest<'_>,
+        (filter, asker): (&ResolvedFilter, &Asker<'_, View>),
+        (base, single_suffix): (u64, bool),
+        beyond: Option<&Beyond>,
+    ) -> Result<Candidates, DirectoryError> {
+        let find = |pages| {
+            let plan = match request.scope {
+                Scope::Base => Node::All { exact: false },
+                _ => self.plan(request.filter, filter, asker, request.memo)?,
+            };
+            let mut candidates = match beyond {
+                Some(beyond) => self.candidates_beyond((base, request.scope), beyond, &plan, pages)?,
+                None => strategy::candidates(&self.store, base, request.scope, single_suffix, &plan, pages)?,
+            };
+            if !request.manage_dsa_it {
+                self.add_referrals(&mut candidates)?;
+            }
+            Ok::<_, DirectoryError>(candidates)
+        };
+        let all = || match find(Pages { from: 0, paged: false })?.walk {
+            Walk::Ids(ids) => Ok(Some(Arc::new(ids))),
+            Walk::All => Ok(None),
+        };
+        match request.memo.map(|memo| memo.candidates(all)).transpose()?.flatten() {
+            Some(kept) => Ok(Candidates::untested(kept.map_or(Walk::All, |ids| Walk::Ids(IdSet::clone(&ids))))),
+            None => {
+                let paged = request.page_size.is_some() || request.resume_after.is_some();
+                find(Pages { from: request.first_id(), paged })
+            }
+        }
+    }
+
     /// Resolves each `(entryDN=…)` item of `filter` to its normalised DN and entry id.
     fn named_entries(
         &self,
@@ -171,7 +209,7 @@ impl ReadView {
                 if let Some(uris) = self.base_referral(id, &[], request, asker)? {
                     return Ok(Base::Referral(uris));
                 }
-                let rights = asker.on_id(id)?.entry;
+                let rights = asker.on_named(id, &name.norm)?.entry;
                 if rights == Rights::NONE {
                     return Err(self.missing(&name, Some(id), asker)?);
                 }
@@ -206,7 +244,7 @@ impl ReadView {
     /// Adds all referral objects to the candidates, because one in scope yields a reference
     /// regardless of the filter (RFC 3296 5.4). Without an `objectClass` index, the search reports
     /// only those that are candidates anyway.
-    pub(super) fn add_referrals(&self, candidates: &mut Candidates) -> Result<(), DirectoryError> {
+    fn add_referrals(&self, candidates: &mut Candidates) -> Result<(), DirectoryError> {
         let Walk::Ids(ids) = &candidates.walk else { return Ok(()) };
         if let Some(found) = self.referrals()?.and_then(|referrals| referrals.ids.as_ref()) {
             candidates.walk = Walk::Ids(ids.or(found));

@@ -3,7 +3,8 @@
 use super::candidate::{Candidate, LOOKS_MAX};
 use super::emit::Picker;
 use super::group_plan::GroupPlanner;
-use super::request::SearchRequest;
+use super::order::Order;
+use super::request::{Matcher, SearchRequest};
 use super::selection::Selection;
 use super::virtuals::Virtuals;
 use crate::access::{Asker, Rights, Table};
@@ -16,10 +17,11 @@ use crate::tree::stored;
 use crate::tree::tables::ROOT_ID;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::entry_codec::StoredEntry;
-use bindery_model::filter::{ResolvedFilter, Tri, WideFilter};
+use bindery_model::filter::{EntryValues, ResolvedFilter, Tri, WideFilter};
 use bindery_model::schema::AttrId;
 use bindery_store::View;
 use std::cell::OnceCell;
+use std::sync::OnceLock;
 
 /// An entry with more stored bytes counts as large, whatever its values are.
 const ENTRY_LARGE_BYTES: u64 = 64 << 10;
@@ -41,9 +43,8 @@ pub(super) struct Presenter<'a> {
     view: &'a ReadView,
     pub(super) asker: &'a Asker<'a, View>,
     request: &'a SearchRequest<'a>,
-    pub(super) filter: ResolvedFilter,
-    /// Built when the first entry is tested, which an exact plan never does.
-    wide: OnceCell<Option<WideFilter>>,
+    pub(super) filter: &'a ResolvedFilter,
+    wide: &'a OnceLock<Option<WideFilter>>,
     selection: Selection,
     virtuals: OnceCell<Virtuals>,
     groups: Option<Groups<'a, View>>,
@@ -56,12 +57,13 @@ impl<'a> Presenter<'a> {
         view: &'a ReadView,
         asker: &'a Asker<'a, View>,
         request: &'a SearchRequest<'a>,
-        filter: ResolvedFilter,
+        matcher: &'a Matcher,
         selection: Selection,
     ) -> Result<Presenter<'a>, DirectoryError> {
+        let Matcher { filter, wide } = matcher;
         let tests_groups =
             view.config.groups.as_ref().is_some_and(|rules| {
-                rules.are_tested_by(&filter) || !request.for_replica && filter.mentions(rules.member)
+                rules.are_tested_by(filter) || !request.for_replica && filter.mentions(rules.member)
             });
         let inherits = !request.for_replica && !view.collections()?.is_empty();
         Ok(Presenter {
@@ -69,7 +71,7 @@ impl<'a> Presenter<'a> {
             asker,
             request,
             filter,
-            wide: OnceCell::new(),
+            wide,
             selection,
             virtuals: OnceCell::new(),
             groups: view.groups(asker),
@@ -91,29 +93,53 @@ impl<'a> Presenter<'a> {
         dn: impl Fn() -> Result<String, DirectoryError>,
         looks: &mut u64,
     ) -> Result<Option<Tri>, DirectoryError> {
-        let mut inherited = self.inherits.then(|| self.view.inherited(&dn()?, shown.entry)).transpose()?;
-        if let Some(inherited) = &mut inherited {
-            inherited.attributes.retain(|own| shown.rights.on(&own.description).has(Rights::SEARCH));
-        }
-        let candidate =
-            Candidate { rights: shown.rights, virtuals: &self.virtuals, whole: self.values(shown), inherited, dn };
+        let candidate = self.candidate(shown, dn)?;
         let groups = self.groups.as_ref().filter(|_| self.tests_groups && !shown.is_deleted);
         let wide = self.wide.get_or_init(|| match &self.view.config.groups {
-            Some(rules) => WideFilter::new(&self.filter, &[rules.member, rules.member_of]),
-            None => WideFilter::new(&self.filter, &[]),
+            Some(rules) => WideFilter::new(self.filter, &[rules.member, rules.member_of]),
+            None => WideFilter::new(self.filter, &[]),
         });
         match wide {
             Some(wide) => {
+                // Items on absent attributes examine no values, but take time all the same.
+                *looks = looks.saturating_sub(wide.steps());
                 candidate.evaluate_with(groups, |values| wide.evaluate_within(self.view.schema(), values, looks))
             }
-            None => candidate.evaluate(&self.filter, groups, looks),
+            None => candidate.evaluate(self.filter, groups, looks),
         }
+    }
+
+    fn candidate<'s, N: Fn() -> Result<String, DirectoryError>>(
+        &'s self,
+        shown: &Shown<'s>,
+        dn: N,
+    ) -> Result<Candidate<'s, View, N>, DirectoryError> {
+        let mut inherited = self.inherits.then(|| self.view.inherited(&dn()?, shown.entry)).transpose()?;
+        if let Some(inherited) = &mut inherited {
+            shown.rights.restrict(inherited, Rights::SEARCH, self.view.schema());
+        }
+        Ok(Candidate { rights: shown.rights, virtuals: &self.virtuals, whole: self.values(shown), inherited, dn })
+    }
+
+    /// Writes the entry's position in `order` to `key`. Adds the values examined to `looks`.
+    pub(super) fn sort_key(
+        &self,
+        shown: &Shown<'_>,
+        dn: impl Fn() -> Result<String, DirectoryError>,
+        (order, key): (&Order, &mut Vec<u8>),
+        looks: &mut u64,
+    ) -> Result<(), DirectoryError> {
+        let write = |values: &dyn EntryValues| {
+            *looks += order.write_key(shown.id, values, shown.rights, self.view.schema(), key);
+            None
+        };
+        self.candidate(shown, dn)?.evaluate_with(None, write).map(drop)
     }
 
     /// Returns whether some membership would make the filter true.
     pub(super) fn may_match(&self, shown: &Shown<'_>, dn: &str) -> Result<bool, DirectoryError> {
         let Some(groups) = &self.groups else { return Ok(false) };
-        let (filter, dn) = (groups.source.rules.assume(&self.filter, true), || Ok(dn.to_owned()));
+        let (filter, dn) = (groups.source.rules.assume(self.filter, true), || Ok(dn.to_owned()));
         let candidate = Candidate {
             rights: shown.rights,
             virtuals: &self.virtuals,
@@ -157,10 +183,10 @@ impl<'a> Presenter<'a> {
             self.add_operational(shown, dn, &mut computed)?;
         }
         let schema = &*self.view.config.schema;
-        for attribute in computed.attributes.iter_mut().filter(|own| rights.on(&own.description).has(Rights::READ)) {
-            if let Some(name) =
-                attribute.description.to_text(schema).filter(|_| self.selection.selects(&attribute.description, schema))
-            {
+        rights.restrict(&mut computed, Rights::READ, schema);
+        for attribute in computed.attributes.iter_mut().filter(|own| self.selection.selects(&own.description, schema)) {
+            attribute.values.retain(|value| self.selection.selects_value(&attribute.description, value, schema));
+            if let Some(name) = attribute.description.to_text(schema).filter(|_| !attribute.values.is_empty()) {
                 let known = schema.attribute_by_id(attribute.description.id);
                 for value in &mut attribute.values {
                     if let Some(spelled) = known.and_then(|known| self.view.respelled(known, value)) {
@@ -194,7 +220,7 @@ impl<'a> Presenter<'a> {
         if !(self.selection.all_user_attributes() || self.is_named(member))
             || shown.is_deleted
             || !groups.is_dynamic(shown.id)?
-            || !shown.rights.rights(member).has(Rights::READ)
+            || !shown.rights.bounds(member, &[]).ever.has(Rights::READ)
         {
             return Ok(IdSet::Empty);
         }

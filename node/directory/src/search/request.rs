@@ -4,10 +4,11 @@ use super::alias::Deref;
 use crate::error::DirectoryError;
 use crate::index::idset::IdSet;
 use crate::tree::scope::Scope;
-use bindery_model::filter::Filter;
+use bindery_model::filter::{Filter, ResolvedFilter, WideFilter};
+use bindery_model::schema::Schema;
 use parking_lot::Mutex;
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The parameters of a search.
 #[derive(Debug, Clone)]
@@ -42,6 +43,44 @@ pub struct SearchRequest<'a> {
     pub for_replica: bool,
     /// Pass the same one when resuming the search.
     pub memo: Option<&'a PlanMemo>,
+    pub extras: Extras<'a>,
+}
+
+impl SearchRequest<'_> {
+    /// Returns the smallest id that remains to be examined.
+    pub(super) fn first_id(&self) -> u64 {
+        self.resume_after.map_or(0, |id| id.saturating_add(1))
+    }
+}
+
+/// An attribute to follow, and the attributes to return of the entries that it names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Dereference {
+    pub attribute: Vec<u8>,
+    pub wanted: Vec<Vec<u8>>,
+}
+
+/// The controls that change what a search returns of each entry.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Extras<'a> {
+    /// Return only the values that match this filter (RFC 3876).
+    pub matched_values: Option<&'a Filter>,
+    /// Return attributes of the entries that these attributes refer to.
+    pub dereference: &'a [Dereference],
+}
+
+/// A filter in the forms that a search evaluates.
+#[derive(Debug)]
+pub(super) struct Matcher {
+    pub(super) filter: ResolvedFilter,
+    /// Built when the first entry is tested, which an exact plan never does.
+    pub(super) wide: OnceLock<Option<WideFilter>>,
+}
+
+impl Matcher {
+    pub(super) fn new(filter: ResolvedFilter) -> Matcher {
+        Matcher { filter, wide: OnceLock::new() }
+    }
 }
 
 /// The caller's answer to the periodic check between candidates.
@@ -111,22 +150,68 @@ impl From<SearchOutcome> for SearchSummary {
     }
 }
 
-/// The members of the groups that a filter names. A search plans again whenever it resumes, and
-/// would otherwise look up a large group each time.
+/// What a search keeps while it is paused. It plans again whenever it resumes, and would otherwise
+/// repeat work that can take longer than a slice. It may thus miss an entry that starts to match
+/// meanwhile. Every candidate is tested, so it never returns one that no longer matches.
 #[derive(Debug, Default)]
-pub struct PlanMemo(Mutex<BTreeMap<(Vec<u8>, bool), Members>>);
+pub struct PlanMemo {
+    /// The members of the groups that the filter names.
+    members: Mutex<BTreeMap<(Vec<u8>, bool), Members>>,
+    long: Option<Box<Mutex<Long>>>,
+}
+
+/// The preparations for a filter with many thousands of items.
+#[derive(Debug, Default)]
+struct Long {
+    matcher: Option<(Arc<Schema>, Arc<Matcher>)>,
+    candidates: Option<Members>,
+}
 
 /// `None` if every entry is a candidate.
 type Members = Option<Arc<IdSet>>;
 
 impl PlanMemo {
+    /// Makes the memo keep the resolved filter and its candidates too. The caller must have
+    /// reserved memory for them.
+    pub fn keep_filter(&mut self) {
+        self.long.get_or_insert_default();
+    }
+
+    /// Drops the resolved filter, which takes far more memory than the rest.
+    pub fn forget_filter(&mut self) {
+        if let Some(long) = &mut self.long {
+            long.get_mut().matcher = None;
+        }
+    }
+
+    /// Returns `None` unless the memo keeps the filter.
+    pub(super) fn matcher(&self, filter: &Filter, schema: &Arc<Schema>) -> Option<Arc<Matcher>> {
+        let matcher = &mut self.long.as_ref()?.lock().matcher;
+        matcher.take_if(|(own, _)| !Arc::ptr_eq(own, schema));
+        let resolve = || (schema.clone(), Arc::new(Matcher::new(filter.resolve_request(schema))));
+        Some(matcher.get_or_insert_with(resolve).1.clone())
+    }
+
+    /// Returns `None` unless the memo keeps the filter.
+    pub(super) fn candidates(
+        &self,
+        find: impl FnOnce() -> Result<Members, DirectoryError>,
+    ) -> Result<Option<Members>, DirectoryError> {
+        let Some(long) = &self.long else { return Ok(None) };
+        let candidates = &mut long.lock().candidates;
+        if candidates.is_none() {
+            *candidates = Some(find()?);
+        }
+        Ok(candidates.clone())
+    }
+
     pub(super) fn get_or_find(
         &self,
         group: &[u8],
         nested: bool,
         find: impl FnOnce() -> Result<Members, DirectoryError>,
     ) -> Result<Members, DirectoryError> {
-        Ok(match self.0.lock().entry((group.to_vec(), nested)) {
+        Ok(match self.members.lock().entry((group.to_vec(), nested)) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(slot) => slot.insert(find()?).clone(),
         })

@@ -33,7 +33,7 @@ impl ReadView {
     pub fn root_dse(
         &self,
         filter: &Filter,
-        selection: &[&[u8]],
+        (selection, matched_values): (&[&[u8]], Option<&Filter>),
         types_only: bool,
         server: &ServerAttributes,
         identity: &Identity,
@@ -62,7 +62,7 @@ impl ReadView {
             names.push(b"*");
             names.extend(ALWAYS_SHOWN.iter().map(|name| name.as_bytes()));
         }
-        let selection = Selection::parse(names, &self.config.schema);
+        let selection = Selection::parse(names, &self.config.schema).matching(matched_values, &self.config.schema);
         self.made_entry("", &entry, filter, &selection, types_only, identity, sink)
     }
 
@@ -138,7 +138,7 @@ impl ReadView {
         picker.begin();
         // Rights on attributes do not apply. These entries are readable in full or not at all.
         picker.pick(&stored, 0, selection, &EVERYTHING, self, types_only)?;
-        sink(SearchItem::Entry { id: 0, dn, attributes: picker.attributes() });
+        sink(SearchItem::Entry { id: 0, dn, attributes: picker.attributes(), dereferenced: &[] });
         Ok(())
     }
 }

@@ -7,16 +7,15 @@
 
 use super::alias::Beyond;
 use super::candidate::{LOOKS_MAX, Parent, too_costly};
+use super::dereference::Followed;
 use super::emit::{Picker, SearchItem};
-use super::plan::Node;
+use super::order::Order;
 use super::prepare::Base;
 use super::present::{Presenter, Shown};
 use super::referral;
-use super::request::SearchSummary;
-use super::request::{Check, Flow, SearchOutcome, SearchRequest};
+use super::request::{Check, Flow, Matcher, SearchOutcome, SearchRequest, SearchSummary};
 use super::selection::Selection;
-use super::strategy::Walk;
-use super::strategy::{self, Pages};
+use super::strategy::{Candidates, Walk};
 use crate::access::Identity;
 use crate::access::{Rights, Subject};
 use crate::error::DirectoryError;
@@ -55,7 +54,21 @@ impl ReadView {
         check: &mut dyn FnMut() -> Check,
         sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
     ) -> Result<SearchSummary, OpError> {
-        let selection = Selection::parse(request.selection.iter().copied(), &self.config.schema);
+        self.search_pass(request, identity, Pass::Plain, check, sink)
+    }
+
+    /// Works like [`ReadView::search`], but can also do one step of a sorted search.
+    pub(super) fn search_pass(
+        &self,
+        request: &SearchRequest<'_>,
+        identity: &Identity,
+        pass: Pass<'_>,
+        check: &mut dyn FnMut() -> Check,
+        sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
+    ) -> Result<SearchSummary, OpError> {
+        let schema = &self.config.schema;
+        let selection = Selection::parse(request.selection.iter().copied(), schema);
+        let selection = selection.matching(request.extras.matched_values, schema);
         let asker = self.asker(identity);
         let (base, single_suffix) = match self.base(request, &asker)? {
             Base::Entry { id, single_suffix } => (id, single_suffix),
@@ -73,31 +86,33 @@ impl ReadView {
         if base == ROOT_ID && request.scope == Scope::Base {
             return Ok(SearchOutcome::Done.into());
         }
-        let filter = request.filter.resolve_request(&self.config.schema);
-        let plan = match request.scope {
-            Scope::Base => Node::All { exact: false },
-            _ => self.plan(request.filter, &filter, &asker, request.memo)?,
-        };
-        let from = request.resume_after.map_or(0, |id| id.saturating_add(1));
-        let pages = Pages { from, paged: request.page_size.is_some() || request.resume_after.is_some() };
+        let (kept, resolved) = (request.memo.and_then(|memo| memo.matcher(request.filter, schema)), OnceCell::new());
+        let resolve = || Matcher::new(request.filter.resolve_request(schema));
+        let matcher = kept.as_deref().unwrap_or_else(|| resolved.get_or_init(resolve));
         let is_everything = request.scope == Scope::Subtree && single_suffix;
         let goes_beyond = request.aliases.below && request.scope != Scope::Base && !is_everything;
         let beyond = if goes_beyond { self.beyond(base, request.scope, &asker)? } else { None };
-        let mut candidates = match &beyond {
-            Some(beyond) => self.candidates_beyond((base, request.scope), beyond, &plan, pages)?,
-            None => strategy::candidates(&self.store, base, request.scope, single_suffix, &plan, pages)?,
+        let (candidates, listed, keys) = match pass {
+            Pass::Listed(ids) => (Some(Candidates::untested(Walk::All)), Some(ids), None),
+            Pass::Keys { within, order, collect } => {
+                (within.map(|ids| Candidates::untested(Walk::Ids(ids.clone()))), None, Some((order, collect)))
+            }
+            Pass::Plain => (None, None, None),
         };
-        if !request.manage_dsa_it {
-            self.add_referrals(&mut candidates)?;
-        }
+        let candidates = match candidates {
+            Some(given) => given,
+            None => {
+                self.planned_candidates(request, (&matcher.filter, &asker), (base, single_suffix), beyond.as_ref())?
+            }
+        };
         let mut run = Run {
             view: self,
             request,
-            presenter: Presenter::new(self, &asker, request, filter, selection)?,
+            presenter: Presenter::new(self, &asker, request, matcher, selection)?,
             base,
             exact: candidates.exact,
             in_scope: candidates.in_scope,
-
+            keys,
             beyond,
             referrals: if request.manage_dsa_it { None } else { self.referrals()? },
             // Without an `objectClass` index, aliases are not followed and appear as ordinary
@@ -109,19 +124,29 @@ impl ReadView {
             looked_at: 0,
             entry_bytes: 0,
             looks: 0,
-            too_costly: false,
+            refusal: None,
             sent: 0,
             last: request.resume_after.unwrap_or(0),
         };
-        let end = run.walk(&candidates.walk, from, check, sink);
-        let (candidates, is_too_costly) = (run.looked_at, run.too_costly);
+        let end = run.walk(&candidates.walk, listed, check, sink);
+        let (candidates, refusal) = (run.looked_at, run.refusal);
         run.buffers.give_back();
-        if is_too_costly {
-            return Err(too_costly());
-        }
+        refusal.map_or(Ok(()), Err)?;
         Ok(SearchSummary { outcome: end?, candidates })
     }
 }
+
+/// What a search does with its candidates.
+pub(super) enum Pass<'a> {
+    /// Sends those that match, in the order of their ids.
+    Plain,
+    /// Passes their sort keys to `collect` instead. `within` replaces the plan.
+    Keys { within: Option<&'a IdSet>, order: &'a Order, collect: &'a mut Collect<'a> },
+    /// Sends those of these entries that match, in this order.
+    Listed(&'a [u64]),
+}
+
+pub(super) type Collect<'a> = dyn FnMut(&[u8]) + 'a;
 
 /// The buffers of a search, which each thread reuses. Most searches return one entry, and would
 /// otherwise spend a tenth of their time allocating them.
@@ -131,6 +156,8 @@ struct Buffers {
     entry: Vec<u8>,
     /// The DN of the current entry.
     dn: String,
+    /// Its sort key.
+    key: Vec<u8>,
     picker: Picker,
 }
 
@@ -155,13 +182,15 @@ impl Buffers {
 }
 
 /// A search in progress.
-struct Run<'a> {
+struct Run<'a, 'k> {
     view: &'a ReadView,
     request: &'a SearchRequest<'a>,
     presenter: Presenter<'a>,
     base: u64,
     exact: bool,
     in_scope: bool,
+    /// See [`Pass::Keys`].
+    keys: Option<(&'k Order, &'k mut Collect<'k>)>,
     beyond: Option<Beyond>,
     referrals: Option<&'a Special>,
     /// Set if the search follows aliases below the base.
@@ -176,19 +205,19 @@ struct Run<'a> {
     entry_bytes: u64,
     /// The number of values that the filter has examined in the current candidate.
     looks: u64,
-    /// Whether the filter exceeded [`LOOKS_MAX`] on an entry.
-    too_costly: bool,
+    /// Set if an entry has exceeded a limit, such as [`LOOKS_MAX`].
+    refusal: Option<OpError>,
     /// The number of entries sent.
     sent: u64,
     /// The id of the last fully processed candidate.
     last: u64,
 }
 
-impl Run<'_> {
+impl Run<'_, '_> {
     fn walk(
         &mut self,
         walk: &Walk,
-        from: u64,
+        listed: Option<&[u64]>,
         check: &mut dyn FnMut() -> Check,
         sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
     ) -> Result<SearchOutcome, DirectoryError> {
@@ -205,9 +234,11 @@ impl Run<'_> {
                 Check::Pause => Some(SearchOutcome::Paused { next: last }),
             }
         };
-        let view = self.view;
-        match walk {
-            Walk::All => {
+        let (view, from) = (self.view, self.request.first_id());
+        let ids: &mut dyn Iterator<Item = u64> = match (listed, walk) {
+            (Some(ids), _) => &mut ids.iter().copied(),
+            (None, Walk::Ids(ids)) => &mut ids.iter_from(from),
+            (None, Walk::All) => {
                 let mut cursor = view.store.cursor(ID2ENTRY);
                 let mut valid = cursor.seek(&tables::id_key(from))?;
                 while valid {
@@ -222,21 +253,18 @@ impl Run<'_> {
                     }
                     valid = cursor.next()?;
                 }
+                return Ok(SearchOutcome::Done);
             }
-            Walk::Ids(ids) => {
-                let mut bytes = std::mem::take(&mut self.buffers.entry);
-                let end = self.walk_ids(ids, from, &mut bytes, &mut turn, sink);
-                self.buffers.entry = bytes;
-                return end;
-            }
-        }
-        Ok(SearchOutcome::Done)
+        };
+        let mut bytes = std::mem::take(&mut self.buffers.entry);
+        let end = self.walk_ids(ids, &mut bytes, &mut turn, sink);
+        self.buffers.entry = bytes;
+        end
     }
 
     fn walk_ids(
         &mut self,
-        ids: &IdSet,
-        from: u64,
+        ids: &mut dyn Iterator<Item = u64>,
         bytes: &mut Vec<u8>,
         turn: &mut dyn FnMut(u64, u64) -> Option<SearchOutcome>,
         sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
@@ -244,7 +272,7 @@ impl Run<'_> {
         let store = &self.view.store;
         let mut cursor = store.cursor(ID2ENTRY);
         let mut before = None;
-        for id in ids.iter_from(from) {
+        for id in ids {
             let key = tables::id_key(id);
             // For a consecutive id, advance the cursor instead of descending the tree. Otherwise
             // copy the entry out of its page, because the sink may be slow.
@@ -312,7 +340,8 @@ impl Run<'_> {
         let rights = {
             let dn = || parent.dn_of_child(entry.rdn());
             let values = FullEntry::new(&self.view.store, &self.view.config.schema, id, entry);
-            let rights = self.presenter.asker.on(&Subject { id: Some(id), dn: &dn, values: &values })?;
+            let subject = Subject { id: Some(id), dn: &dn, values: &values };
+            let rights = self.presenter.asker.on_child(&subject, || parent.norm())?;
             values.failure().map_or(Ok(rights), Err)?
         };
         if let Some(referrals) = self.referrals
@@ -339,7 +368,7 @@ impl Run<'_> {
                 Some(Tri::True) => {}
                 Some(Tri::False | Tri::Undefined) => return Ok(None),
                 None => {
-                    self.too_costly = true;
+                    self.refusal = Some(too_costly());
                     return Ok(Some(SearchOutcome::Done));
                 }
             }
@@ -347,6 +376,23 @@ impl Run<'_> {
         if !rights.entry.has(Rights::READ) {
             return Ok(None);
         }
+        if let Some((order, collect)) = &mut self.keys {
+            let dn = || parent.dn_of_child(entry.rdn());
+            self.presenter.sort_key(&shown, dn, (order, &mut self.buffers.key), &mut self.looks)?;
+            collect(&self.buffers.key);
+            return Ok(None);
+        }
+        self.send(&shown, parent, sink)
+    }
+
+    /// Sends a matching entry, unless a limit stands in the way.
+    fn send(
+        &mut self,
+        shown: &Shown<'_>,
+        parent: &Parent<'_>,
+        sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
+    ) -> Result<Option<SearchOutcome>, DirectoryError> {
+        let Shown { id, entry, .. } = *shown;
         // Check the limits only now that another matching entry is known to exist.
         if self.request.size_limit.is_some_and(|limit| self.sent >= limit) {
             return Ok(Some(SearchOutcome::SizeLimit));
@@ -356,13 +402,30 @@ impl Run<'_> {
         }
         parent.write_dn(entry.rdn(), &mut self.buffers.dn)?;
         if let Some(bytes) =
-            self.presenter.encode(&shown, &self.buffers.dn, &mut self.buffers.picker, &mut self.looks)?
+            self.presenter.encode(shown, &self.buffers.dn, &mut self.buffers.picker, &mut self.looks)?
         {
             return Ok(Some(SearchOutcome::Large { next: self.last, bytes }));
         }
+        let mut dereferenced = Vec::new();
+        if !self.request.extras.dereference.is_empty() {
+            match self.view.dereference(self.request, self.presenter.asker, shown, &self.buffers.dn)? {
+                Followed::Whole(found) => dereferenced = found,
+                Followed::Needs(bytes) => return Ok(Some(SearchOutcome::Large { next: self.last, bytes })),
+                Followed::Refused(error) => {
+                    self.refusal = Some(error);
+                    return Ok(Some(SearchOutcome::Done));
+                }
+            }
+            self.looks += dereferenced.len() as u64 * VALUES_PER_CANDIDATE;
+        }
         self.sent += 1;
         let attributes = self.buffers.picker.attributes();
-        match sink(SearchItem::Entry { id, dn: &self.view.spelled(&self.buffers.dn), attributes }) {
+        match sink(SearchItem::Entry {
+            id,
+            dn: &self.view.spelled(&self.buffers.dn),
+            attributes,
+            dereferenced: &dereferenced,
+        }) {
             Flow::Continue => Ok(None),
             Flow::Pause => Ok(Some(SearchOutcome::Paused { next: id })),
         }

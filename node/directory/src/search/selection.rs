@@ -2,6 +2,7 @@
 
 use crate::tree::well_known::EXTENSIBLE_OBJECT;
 use bindery_model::entry::{AttributeDescription, covers_options};
+use bindery_model::filter::{AttributeTest, EntryValues, Filter, ResolvedFilter, Tri};
 use bindery_model::schema::{AttrId, ObjectClass, Schema};
 
 /// The requested attributes, resolved against a schema.
@@ -13,6 +14,18 @@ pub struct Selection {
     operational: bool,
     /// The named attributes and their subtypes, sorted by id. Omits those that the flags cover.
     named: Vec<AttributeDescription>,
+    /// If set, only the values that match are selected (RFC 3876).
+    matched: Option<ResolvedFilter>,
+}
+
+/// One value, presented as an entry.
+struct Single<'a>(&'a AttributeDescription, &'a [u8]);
+
+impl EntryValues for Single<'_> {
+    fn any_value(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
+        let Single(AttributeDescription { id, options }, value) = self;
+        test.has_id(*id) && test.has_options(options.iter().map(String::as_str)) && visit(*id, value)
+    }
 }
 
 impl Selection {
@@ -53,6 +66,22 @@ impl Selection {
         selection.named.sort();
         selection.named.dedup();
         selection
+    }
+
+    /// Narrows the selection to the values that match `filter`, if there is one.
+    #[must_use]
+    pub(crate) fn matching(self, filter: Option<&Filter>, schema: &Schema) -> Selection {
+        Selection { matched: filter.map(|filter| filter.resolve_request(schema)), ..self }
+    }
+
+    /// Returns whether [`Self::selects_value`] can be false.
+    pub(crate) fn tests_values(&self) -> bool {
+        self.matched.is_some()
+    }
+
+    /// Returns whether a value of a selected attribute is selected too.
+    pub(crate) fn selects_value(&self, attribute: &AttributeDescription, value: &[u8], schema: &Schema) -> bool {
+        self.matched.as_ref().is_none_or(|filter| filter.evaluate(schema, &Single(attribute, value)) == Tri::True)
     }
 
     fn add(&mut self, description: &AttributeDescription, schema: &Schema) {

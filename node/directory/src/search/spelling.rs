@@ -27,7 +27,7 @@ impl ReadView {
     }
 
     /// Returns `None` if clients see `value` unchanged.
-    pub(super) fn respelled(&self, attribute: &AttributeType, value: &[u8]) -> Option<Vec<u8>> {
+    pub fn respelled(&self, attribute: &AttributeType, value: &[u8]) -> Option<Vec<u8>> {
         match attribute.syntax {
             Syntax::DistinguishedName => self.respelled_dn(value).map(String::into_bytes),
             Syntax::NameAndOptionalUid => {

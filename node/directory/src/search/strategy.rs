@@ -30,6 +30,13 @@ pub(crate) struct Candidates {
     pub(crate) in_scope: bool,
 }
 
+impl Candidates {
+    /// Returns candidates about which nothing is known.
+    pub(crate) fn untested(walk: Walk) -> Candidates {
+        Candidates { walk, exact: false, in_scope: false }
+    }
+}
+
 /// The part of the results that the caller wants.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Pages {

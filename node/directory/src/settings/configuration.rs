@@ -1,15 +1,15 @@
 //! Everything that an administrator has configured, as one value for each version.
 
-use super::known::{ID_RANGES, LIMIT_RULES, MEMBER_OF, OFF, REFERENCES, WORDS_MAX};
+use super::known::{AUTHZ_REGEXP, ID_RANGES, LIMIT_RULES, MEMBER_OF, OFF, REFERENCES, WORDS_MAX};
 use super::relations::{IdRange, Reference};
 use super::replicated::Settings;
 use super::unique::Unique;
-use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, PASSWORD_ATTRIBUTES, Rule};
+use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, Mapping, PASSWORD_ATTRIBUTES, Peer, Rule};
 use crate::groups::{GroupRules, GroupSource, Link, Repair};
 use crate::index::Indexes;
 use crate::tree::records::Records;
 use bindery_model::schema::{AttrId, Schema};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The feature level from which apply keeps references and a history, and allocates IDs.
 pub(crate) const RELATIONS_LEVEL: u32 = 2;
@@ -36,6 +36,9 @@ pub(crate) struct Configuration {
     pub(crate) id_ranges: Arc<[IdRange]>,
     /// The attributes whose values the history leaves out.
     pub(crate) secrets: Arc<[AttrId]>,
+    pub(crate) feature_level: u32,
+    /// Compiled on first use, since most directories have no SASL clients.
+    mapping: Arc<OnceLock<Mapping>>,
 }
 
 impl Settings {
@@ -91,10 +94,17 @@ impl Configuration {
                 .flat_map(|word| IdRange::parse(word, &schema))
                 .collect(),
             secrets: passwords.flat_map(|own| schema.subtypes(own.id)).copied().collect(),
+            mapping: Arc::default(),
+            feature_level,
             schema,
             settings,
             indexes,
         }
+    }
+
+    /// Returns the rules of `authz.regexp`. A value that this version cannot read maps nobody.
+    pub(crate) fn mapping(&self) -> &Mapping {
+        self.mapping.get_or_init(|| Mapping::parse(self.settings.effective(AUTHZ_REGEXP)).unwrap_or_default().0)
     }
 
     /// Returns the attributes on which groups, references and ID ranges need an equality index.
@@ -121,6 +131,7 @@ impl Configuration {
             contexts: self.settings.naming_contexts(),
             repairs,
             groups: self.group_source(records, repairs),
+            peer: None,
         }
     }
 
@@ -130,8 +141,9 @@ impl Configuration {
         records: &'a R,
         repairs: &'a [Repair],
         identity: &'a Identity,
+        peer: Option<&'a Peer>,
     ) -> Asker<'a, R> {
-        let mut lookup = self.lookup(records, repairs);
+        let mut lookup = Lookup { peer, ..self.lookup(records, repairs) };
         lookup.groups.take_if(|_| !self.access_uses_groups);
         Asker::new(&self.access, identity, lookup)
     }

@@ -5,20 +5,22 @@
 //! counts as unset, except for the access rules, which then grant nothing. The setting `unique` is
 //! also validated during apply.
 
+use super::choices::{Mechanism, ReadLevel};
 use super::relations::{IdRange, Reference};
-use crate::access::{self, AccessRules, Preset};
+use crate::access::{self, AccessRules, Mapping, Preset};
 use crate::error::{OpError, OpErrorKind};
 use crate::groups::GroupRules;
 use bindery_model::dn::Dn;
-use bindery_model::matching::Escape;
 use bindery_model::password::Scheme;
 use bindery_model::schema::Schema;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Disables a limit.
 const UNLIMITED: &str = "unlimited";
 /// Disables a switch or a period.
 pub(super) const OFF: &str = "off";
+/// Leaves the choice to the other settings.
+pub(super) const AUTO: &str = "auto";
 /// Stands for an absent DN.
 const NONE: &str = "none";
 /// Kinds of group, references or ranges. Each costs an index lookup in some operations.
@@ -28,6 +30,9 @@ pub(crate) const PASSWORD_POLICY: &str = "password.policy";
 
 /// The setting that lists the attribute options under which clients can store values.
 pub(crate) const ATTRIBUTE_OPTIONS: &str = "attributes.options";
+
+/// The setting that maps the names of SASL clients to entries.
+pub const AUTHZ_REGEXP: &str = "authz.regexp";
 
 /// The setting that holds access rules.
 pub const ACCESS_RULES: &str = "access.rules";
@@ -76,6 +81,8 @@ enum Syntax {
     IdRanges,
     Word,
     Dn,
+    Mapping,
+    Mechanisms,
 }
 
 /// All known settings, sorted by name.
@@ -103,6 +110,18 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
         default: "lang- x-",
         about: "The attribute options that clients can write, as in cn;lang-de",
         syntax: Syntax::Options,
+    },
+    KnownSetting {
+        name: "authz.policy",
+        default: NONE,
+        about: "What lets a client act as another: its authzTo, the other's authzFrom, any of them, or all",
+        syntax: Syntax::Choice(&[NONE, "to", "from", "any", "all"]),
+    },
+    KnownSetting {
+        name: AUTHZ_REGEXP,
+        default: r#"authz-regexp "^uid=([^,]+),(cn=[^,]+,)*cn=auth$" "ldap:///??sub?(uid=$1)""#,
+        about: "Rules that map the names of SASL clients and certificates to entries",
+        syntax: Syntax::Mapping,
     },
     KnownSetting {
         name: MEMBER_OF,
@@ -244,6 +263,18 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
         syntax: Syntax::Dn,
     },
     KnownSetting {
+        name: "sasl.mechanisms",
+        default: AUTO,
+        about: "The SASL mechanisms on offer; auto means EXTERNAL, PLAIN, and SCRAM if password.scheme supports it",
+        syntax: Syntax::Mechanisms,
+    },
+    KnownSetting {
+        name: "sasl.unmapped",
+        default: "named",
+        about: "The access rules that cover a SASL EXTERNAL client without an entry: those that name it, or also those for users",
+        syntax: Syntax::Choice(&["named", "users"]),
+    },
+    KnownSetting {
         name: UNIQUE,
         default: "",
         about: "Attributes whose values must be unique across entries",
@@ -292,6 +323,16 @@ impl KnownSetting {
                 return self.check_words(value, |word| {
                     let is_new = IdRange::parse(word, schema)?.attributes.into_iter().all(|id| seen.insert(id));
                     if is_new { Ok(()) } else { Err("an attribute can have only one range".to_owned()) }
+                });
+            }
+            Syntax::Mapping => {
+                let refuse = |why| OpError::new(OpErrorKind::InvalidAttributeSyntax, format!("{AUTHZ_REGEXP}: {why}"));
+                return Mapping::parse(value).map(|(_, stored)| stored).map_err(refuse);
+            }
+            Syntax::Mechanisms if [AUTO, OFF].contains(&value) => Some(value.to_owned()),
+            Syntax::Mechanisms => {
+                return self.check_words(&value.replace(',', " ").to_ascii_uppercase(), |word| {
+                    Mechanism::find(word.as_bytes()).map(drop).ok_or_else(|| format!("choose {}", self.values()))
                 });
             }
             Syntax::Word => (value.split_whitespace().count() == 1).then(|| value.trim().to_owned()),
@@ -346,6 +387,12 @@ impl KnownSetting {
             Syntax::IdRanges => {
                 format!("words like uidNumber=10000-59999 or uidNumber,gidNumber=10000-59999, or {OFF}")
             }
+            Syntax::Mapping => {
+                "rules like slapd's: authz-regexp ^cn=([^,]+),o=example$ uid=$1,dc=example,dc=com".to_owned()
+            }
+            Syntax::Mechanisms => {
+                format!("{AUTO}, {OFF}, or some of {}", Mechanism::ALL.map(Mechanism::name).join(", "))
+            }
             Syntax::Word => "one word or number".to_owned(),
             Syntax::Dn => "a DN, which may be empty".to_owned(),
             Syntax::Switch => "on or off".to_owned(),
@@ -375,157 +422,20 @@ fn access_rules(text: &str, schema: &Schema) -> Result<String, OpError> {
     Ok(rules.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
 }
 
-fn limit(value: &str) -> Option<Option<u32>> {
+pub(super) fn limit(value: &str) -> Option<Option<u32>> {
     if value == UNLIMITED { Some(None) } else { value.parse().ok().filter(|limit| *limit > 0).map(Some) }
 }
 
-fn period(value: &str) -> Option<Option<u32>> {
+pub(super) fn period(value: &str) -> Option<Option<u32>> {
     if value == OFF { Some(None) } else { value.parse().ok().filter(|period| *period > 0).map(Some) }
 }
 
-fn switch(value: &str) -> Option<bool> {
+pub(super) fn switch(value: &str) -> Option<bool> {
     match value {
         "on" => Some(true),
         OFF => Some(false),
         _ => None,
     }
-}
-
-/// The consistency level of reads.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum ReadLevel {
-    /// Reads are linearisable, and fail without a quorum.
-    Strict,
-    /// Reads are linearisable while there is a quorum, and otherwise see the last applied state.
-    #[default]
-    Prefer,
-    /// Reads see the last state that this node has applied.
-    Local,
-}
-
-impl ReadLevel {
-    const ALL: [ReadLevel; 3] = [ReadLevel::Strict, ReadLevel::Prefer, ReadLevel::Local];
-
-    const fn name(self) -> &'static str {
-        match self {
-            ReadLevel::Strict => "strict",
-            ReadLevel::Prefer => "prefer",
-            ReadLevel::Local => "local",
-        }
-    }
-
-    fn find(name: &str) -> Option<ReadLevel> {
-        ReadLevel::ALL.into_iter().find(|level| level.name() == name)
-    }
-}
-
-/// Controls when new passwords are checked against the list of common passwords.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Screen {
-    /// If the account's policy checks quality.
-    #[default]
-    Policy,
-    /// For every account. A minimum length applies too.
-    Always,
-    /// Never.
-    Off,
-}
-
-impl Screen {
-    fn find(name: &str) -> Option<Screen> {
-        match name {
-            "policy" => Some(Screen::Policy),
-            "always" => Some(Screen::Always),
-            OFF => Some(Screen::Off),
-            _ => None,
-        }
-    }
-}
-
-/// The default limits of a search. `None` means unlimited.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct SearchLimits {
-    /// The size limit.
-    pub entries: Option<u32>,
-    /// The time limit.
-    pub seconds: Option<u32>,
-}
-
-/// The effective values of the known settings. They are parsed once each time the settings change.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct InForce {
-    /// The preset that applies unless custom access rules are set.
-    pub access: Preset,
-    /// Limits for anonymous clients.
-    pub anonymous: SearchLimits,
-    /// Limits for authenticated clients.
-    pub bound: SearchLimits,
-    /// Every node logs every request.
-    pub access_log: bool,
-    /// Every node logs write requests.
-    pub change_log: bool,
-    /// Adding an entry needs the right to add each of its attributes.
-    pub checks_added_content: bool,
-    /// Logins are slowed down after many wrong passwords.
-    pub throttles_guessing: bool,
-    /// A login replaces a weak or fast hash.
-    pub rehashes: bool,
-    /// When new passwords are screened.
-    pub screen: Screen,
-    /// The scheme for hashing new passwords.
-    pub password_scheme: Scheme,
-    /// The minimum interval between updates of `pwdLastSuccess`, in seconds. `None` disables them.
-    pub note_success_s: Option<u32>,
-    /// The password policy control tells clients that an account is locked.
-    pub reveals_lockout: bool,
-    /// The level for requests that do not specify one.
-    pub read_level: ReadLevel,
-    /// Seconds without a quorum after which [`ReadLevel::Prefer`] refuses reads.
-    pub prefer_max_age_s: Option<u32>,
-    /// How answers spell DNs.
-    pub escape: Escape,
-    /// The age limit of the history.
-    pub history_days: Option<u32>,
-    /// The size limit of the history.
-    pub history_mib: Option<u32>,
-}
-
-impl InForce {
-    pub(crate) fn of(values: &BTreeMap<String, String>) -> InForce {
-        let limit = |name| understood(values, name, limit);
-        InForce {
-            access: understood(values, "access.preset", Preset::find),
-            anonymous: SearchLimits {
-                entries: limit("limits.anonymous.entries"),
-                seconds: limit("limits.anonymous.seconds"),
-            },
-            bound: SearchLimits { entries: limit("limits.bound.entries"), seconds: limit("limits.bound.seconds") },
-            access_log: understood(values, "log.access", switch),
-            change_log: understood(values, "log.access", |value| Some(value == "changes")),
-            checks_added_content: understood(values, "access.add_content", switch),
-            throttles_guessing: understood(values, "password.throttle", switch),
-            rehashes: understood(values, "password.rehash", switch),
-            screen: understood(values, "password.screen", Screen::find),
-            note_success_s: understood(values, "password.last_success", period),
-            reveals_lockout: understood(values, "password.policy_tells_lock", switch),
-            password_scheme: understood(values, "password.scheme", |value| value.parse().ok()),
-            read_level: understood(values, "reads.level", ReadLevel::find),
-            prefer_max_age_s: limit("reads.prefer_max_age"),
-            escape: understood(values, "names.escape", |value| {
-                Some(if value == "hex" { Escape::Hex } else { Escape::Character })
-            }),
-            history_days: limit("history.days"),
-            history_mib: limit("history.mib"),
-        }
-    }
-}
-
-/// Parses a setting with `read`. Falls back to the default if it is unset or invalid.
-fn understood<T>(values: &BTreeMap<String, String>, name: &str, read: impl Fn(&str) -> Option<T>) -> T {
-    values.get(name).and_then(|value| read(value)).unwrap_or_else(|| {
-        let known = KNOWN_SETTINGS.iter().find(|known| known.name == name).expect("it stands in the table");
-        read(known.default).expect("defaults are values")
-    })
 }
 
 /// The setting that lists the unique attributes.
@@ -542,22 +452,6 @@ mod tests {
             assert_eq!(known.check(known.default, &schema).unwrap(), known.default, "{}", known.name);
         }
         assert!(KNOWN_SETTINGS.windows(2).all(|pair| pair[0].name < pair[1].name));
-    }
-
-    #[test]
-    fn valid_values_apply_and_invalid_ones_are_ignored() {
-        let set = |pairs: &[(&str, &str)]| {
-            InForce::of(&pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
-        };
-        let default = set(&[]);
-        assert_eq!(default.anonymous, SearchLimits { entries: Some(500), seconds: Some(60) });
-        assert_eq!(default.bound, SearchLimits { entries: None, seconds: Some(3600) });
-        assert!(!default.access_log);
-        let changed = set(&[("limits.anonymous.entries", "7"), ("log.access", "on"), ("password.scheme", "{SSHA}")]);
-        assert_eq!(changed.anonymous.entries, Some(7));
-        assert!(changed.access_log);
-        assert_ne!(changed.password_scheme, default.password_scheme);
-        assert_eq!(set(&[("limits.anonymous.entries", "many"), ("new.in.a.later.version", "x")]), default);
     }
 
     #[test]

@@ -1,17 +1,22 @@
 //! The configuration that all nodes share.
 //!
-//! `known` lists the named settings, and `replicated` holds their values. `unique` parses the
-//! uniqueness constraints. `configuration` combines the settings with the schema and the indexes.
+//! `known` lists the named settings, `replicated` holds their values, and `in_force` parses them.
+//! `unique` parses the uniqueness constraints. `configuration` combines the settings with the
+//! schema and the indexes.
 
+mod choices;
 mod configuration;
+mod in_force;
 mod known;
 mod relations;
 mod replicated;
 mod unique;
 
+pub use choices::{Mechanism, ReadLevel};
 pub use configuration::CONFORMANCE_LEVEL;
 pub(crate) use configuration::{Configuration, RELATIONS_LEVEL};
-pub use known::{ACCESS_RULES, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, ReadLevel, Screen, SearchLimits};
+pub use in_force::{InForce, ProxyPolicy, Screen, SearchLimits};
+pub use known::{ACCESS_RULES, AUTHZ_REGEXP, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES};
 pub(crate) use known::{ATTRIBUTE_OPTIONS, ID_MAGIC, ID_RANGES, REFERENCE_PLACEHOLDER, UNIQUE};
 pub(crate) use relations::{IdRange, Reference};
 pub(crate) use replicated::NAMING_CONTEXTS_MAX;

@@ -26,7 +26,7 @@ impl Reference {
 }
 
 /// A range of numbers that one or more attributes share.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct IdRange {
     pub(crate) attributes: Vec<AttrId>,
     pub(crate) first: u32,

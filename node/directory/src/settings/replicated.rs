@@ -1,7 +1,8 @@
 //! The replicated settings: naming contexts, the administrator and named values. They are stored
 //! in one record, which only log entries change.
 
-use super::known::{ACCESS_RULES, ATTRIBUTE_OPTIONS, InForce, KnownSetting, OFF, PASSWORD_POLICY};
+use super::in_force::InForce;
+use super::known::{ACCESS_RULES, ATTRIBUTE_OPTIONS, KnownSetting, OFF, PASSWORD_POLICY};
 use crate::access::{self, Rule};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::tree::naming_context::NamingContext;

@@ -2,7 +2,7 @@
 
 use super::counters::State;
 use super::special::Specials;
-use crate::access::{Asker, Identity};
+use crate::access::{Asker, Identity, Peer};
 use crate::groups::{Groups, Repair};
 use crate::history::History;
 use crate::index::definition::Indexes;
@@ -34,6 +34,8 @@ pub struct ReadView {
     pub(crate) feature_level: u32,
     pub(crate) history: Option<History>,
     pub(crate) repairs: Arc<Vec<Repair>>,
+    /// The connection of the client that reads through this view.
+    pub(crate) peer: Option<Arc<Peer>>,
 }
 
 impl ReadView {
@@ -45,12 +47,25 @@ impl ReadView {
             naming_generation: state.renames,
             schema_time_us: state.schema_time_us,
             specials: Arc::default(),
+            peer: None,
             time_us: state.time_us,
             feature_level: state.feature_level,
             history: state.history,
             repairs: state.repairs.clone(),
             applied_index: state.applied.map_or(0, |position| position.index),
         }
+    }
+
+    /// Returns whether the access rules have conditions on the connection.
+    pub fn rules_need_peer(&self) -> bool {
+        self.config.access.by_peer
+    }
+
+    /// Returns the view of a client with this connection. In other views, no condition on the
+    /// connection holds.
+    #[must_use]
+    pub fn for_peer(self, peer: Peer) -> ReadView {
+        ReadView { peer: Some(Arc::new(peer)), ..self }
     }
 
     /// Returns the cluster's feature level in this version.
@@ -78,7 +93,7 @@ impl ReadView {
 
     /// Returns the access rules of this version as they apply to `identity`.
     pub(crate) fn asker<'a>(&'a self, identity: &'a Identity) -> Asker<'a, View> {
-        self.config.asker(&self.store, &self.repairs, identity)
+        self.config.asker(&self.store, &self.repairs, identity, self.peer.as_deref())
     }
 
     /// Returns the groups as `asker` sees them, or `None` if `memberOf` is turned off.

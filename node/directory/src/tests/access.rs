@@ -66,6 +66,7 @@ fn found(node: &Node, who: &Identity, base: &str, filter: &str) -> Result<Vec<St
     let request = SearchRequest {
         for_replica: false,
         memo: None,
+        extras: Default::default(),
         base,
         scope: Scope::Subtree,
         filter: &filter,

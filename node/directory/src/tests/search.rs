@@ -96,6 +96,7 @@ impl Ask<'_> {
         let request = SearchRequest {
             for_replica: self.for_replica,
             memo: self.memo,
+            extras: Default::default(),
             base: self.base,
             scope: self.scope,
             filter: &filter,
@@ -437,6 +438,7 @@ fn the_caller_can_pause_and_stop_a_search() {
     let mut request = SearchRequest {
         for_replica: false,
         memo: None,
+        extras: Default::default(),
         base: "dc=example,dc=com",
         scope: Scope::Subtree,
         filter: &filter,
@@ -571,7 +573,7 @@ fn rfc4512_5_1_root_dse_and_subschema() {
         let filter = Filter::parse(filter).unwrap();
         let attributes: Vec<&[u8]> = attributes.iter().map(|name| name.as_bytes()).collect();
         let mut found = Vec::new();
-        view.root_dse(&filter, &attributes, false, &server, &Identity::Anonymous, &mut |item| {
+        view.root_dse(&filter, (&attributes, None), false, &server, &Identity::Anonymous, &mut |item| {
             found.push(read_item(item));
         })
         .unwrap();
@@ -736,6 +738,7 @@ fn a_search_pauses_before_an_oversized_entry_and_resumes_with_more_memory() {
         let request = SearchRequest {
             for_replica: false,
             memo: None,
+            extras: Default::default(),
             base: "dc=example,dc=com",
             scope: Scope::Subtree,
             filter: &filter,

@@ -5,6 +5,7 @@ use super::records::Records;
 use super::stored;
 use super::tables::{self, ID2ENTRY};
 use crate::error::DirectoryError;
+use bindery_model::entry::AttributeDescription;
 use bindery_model::entry_codec::{StoredAttribute, StoredEntry};
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
@@ -50,15 +51,16 @@ impl<'a, R: Records> FullEntry<'a, R> {
             })
     }
 
-    /// Like `any_value`, but skips the attributes that `is_visible` rejects.
+    /// Like `any_value`, but skips the values that `is_visible` rejects.
     pub(crate) fn any_visible(
         &self,
         test: &AttributeTest,
-        is_visible: impl Fn(&StoredAttribute<'_>) -> bool,
+        is_visible: impl Fn(&AttributeDescription, &[u8]) -> bool,
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
-        self.entry.attributes().filter(|own| test.looks_at(own) && is_visible(own)).any(|own| {
-            let visit = |value: &[u8]| visit(own.id(), value);
+        self.entry.attributes().filter(|own| test.looks_at(own)).any(|own| {
+            let description = own.description();
+            let visit = |value: &[u8]| is_visible(&description, value) && visit(own.id(), value);
             match own.out_of_line() {
                 None => own.values().any(visit),
                 Some(_) => self.kept(out_of_line::any_of(self.records, self.id, &own, visit)).unwrap_or(false),

@@ -10,11 +10,13 @@
 use super::dit::DEPTH_MAX;
 use super::tables::{self, ID2ENTRY, ROOT_ID};
 use crate::error::DirectoryError;
+use bindery_model::dn::{Dn, NormDn};
 use bindery_model::entry_codec::StoredEntry;
+use bindery_model::schema::Schema;
 use bindery_store::View;
 use parking_lot::RwLock;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 const SHARDS: usize = 16;
 /// The memory budget of a shard, enough for about a thousand typical DNs. Parents that do not fit
@@ -30,11 +32,18 @@ pub struct Ancestry {
     pub dn: String,
     /// The ids from the entry itself up to the suffix entry.
     pub chain: Vec<u64>,
+    /// A schema change cannot alter this, because it keeps the definitions that DNs use.
+    norm: OnceLock<Option<NormDn>>,
 }
 
 impl Ancestry {
+    /// Returns the normalised DN, or `None` if moves have made the DN too long.
+    pub fn norm(&self, schema: &Schema) -> Option<&NormDn> {
+        self.norm.get_or_init(|| Dn::parse(&self.dn).and_then(|dn| dn.normalize(schema)).ok()).as_ref()
+    }
+
     fn bytes(&self) -> usize {
-        self.dn.len() + size_of_val(&self.chain[..]) + OVERHEAD_BYTES
+        2 * self.dn.len() + size_of_val(&self.chain[..]) + OVERHEAD_BYTES
     }
 
     /// Returns whether the entry is `ancestor` or one of its descendants.
@@ -111,12 +120,12 @@ impl NameCache {
         }
         for (id, rdn) in steps.into_iter().rev() {
             let ancestry = Arc::new(match &above {
-                None => Ancestry { dn: rdn, chain: vec![id] },
+                None => Ancestry { dn: rdn, chain: vec![id], norm: OnceLock::new() },
                 Some(above) => {
                     let mut chain = Vec::with_capacity(above.chain.len() + 1);
                     chain.push(id);
                     chain.extend_from_slice(&above.chain);
-                    Ancestry { dn: format!("{rdn},{}", above.dn), chain }
+                    Ancestry { dn: format!("{rdn},{}", above.dn), chain, norm: OnceLock::new() }
                 }
             });
             self.keep(generation, id, &ancestry);

@@ -64,6 +64,12 @@ pub trait EntryValues {
     fn is_readable(&self, _id: AttrId, _options: &[String]) -> bool {
         true
     }
+
+    /// Returns whether access rules hide this computed value, or with `None`, whether they can
+    /// hide some values of the attribute but not others.
+    fn hides(&self, _id: AttrId, _value: Option<&[u8]>) -> bool {
+        false
+    }
 }
 
 /// Comparing a value costs one unit of the budget, plus one for each chunk of this size.
@@ -137,7 +143,7 @@ pub(super) fn item(test: &AttributeTest, assertion: &Assertion, context: &mut Co
             match test
                 .ids
                 .iter()
-                .all(|id| entry.is_readable(*id, &test.options))
+                .all(|id| entry.is_readable(*id, &test.options) && !entry.hides(*id, None))
                 .then(|| entry.in_chain(test, key))
                 .flatten()
             {

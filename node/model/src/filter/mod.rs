@@ -18,9 +18,12 @@ pub use parse::FilterError;
 pub use resolve::{Assertion, AttributeTest, ResolvedFilter, SubstringParts};
 pub use wide::WideFilter;
 
-/// Maximum nesting depth, counting the innermost item. It bounds recursion, and must admit every
-/// filter that the LDAP decoder accepts.
+/// Maximum nesting depth of a filter string, counting the innermost item. Stored filters and
+/// commands use this form, so the limit must be the same in all releases.
 pub const MAX_DEPTH: usize = 65;
+/// The corresponding limit for a search. It bounds recursion, and must admit every filter that the
+/// LDAP decoder accepts.
+pub const MAX_REQUEST_DEPTH: usize = 1001;
 
 /// Maximum number of items and operators in a filter. Generated filters stay below it, and a
 /// filter of this size still takes only about a millisecond per entry.

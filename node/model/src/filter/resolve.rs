@@ -1,10 +1,11 @@
 //! Resolves a filter against the schema: attribute names become IDs, and values become keys.
 
-use super::{Filter, MAX_DEPTH};
+use super::{Filter, MAX_DEPTH, MAX_REQUEST_DEPTH};
 use crate::dn::{Dn, NormDn};
 use crate::entry::{AttributeDescription, covers_options};
 use crate::entry_codec::StoredAttribute;
 use crate::matching::{CertificateId, DnRelation, MatchingRule, RuleKind};
+use crate::matching_rule::IN_CHAIN_RULE;
 use crate::schema::{AttrId, AttributeType, ObjectClassId, Schema};
 
 /// A filter resolved against one version of the schema.
@@ -77,10 +78,6 @@ pub struct SubstringParts {
     pub last: Option<Vec<u8>>,
 }
 
-/// Active Directory's rule for nested groups. It relates entries and not values, so it is not a
-/// [`MatchingRule`].
-const IN_CHAIN_RULE: &str = "1.2.840.113556.1.4.1941";
-
 impl Filter {
     /// Resolves the filter. Items that cannot be resolved become [`ResolvedFilter::Undefined`].
     pub fn resolve(&self, schema: &Schema) -> ResolvedFilter {
@@ -96,7 +93,7 @@ impl Filter {
 
     fn resolve_at(&self, schema: &Schema, depth: usize, is_request: bool) -> ResolvedFilter {
         // The parser enforces this limit, but a filter built in code could overflow the stack.
-        if depth > MAX_DEPTH {
+        if depth > if is_request { MAX_REQUEST_DEPTH } else { MAX_DEPTH } {
             return ResolvedFilter::Undefined;
         }
         if is_request && let Some((attribute, assertion)) = request_item(self, schema) {

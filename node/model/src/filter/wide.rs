@@ -22,6 +22,7 @@ const SHARED_BYTES_MAX: usize = 256 << 10;
 pub struct WideFilter {
     root: Term,
     sources: Vec<Source>,
+    steps: u64,
 }
 
 /// The values of some attributes in one normal form.
@@ -75,15 +76,30 @@ impl Term {
         });
         for member in flat {
             match member {
-                Term::OneOf { source, keys } => lists.entry(source).or_default().extend(keys),
+                Term::OneOf { source, mut keys } => {
+                    // Append to the longer list, or deep nesting would copy it at every level.
+                    let list = lists.entry(source).or_default();
+                    if keys.len() > list.len() {
+                        std::mem::swap(list, &mut keys);
+                    }
+                    list.append(&mut keys);
+                }
                 other => others.push(other),
             }
         }
-        let merged = lists.into_iter().map(|(source, mut keys)| {
-            keys.sort_unstable();
-            Term::OneOf { source, keys }
-        });
+        let merged = lists.into_iter().map(|(source, keys)| Term::OneOf { source, keys });
         Term::Or(merged.chain(others).collect())
+    }
+
+    /// Sorts the lists of keys, and returns the number of terms.
+    fn finish(&mut self) -> u64 {
+        match self {
+            Term::Or(members) => return 1 + members.iter_mut().map(Term::finish).sum::<u64>(),
+            Term::Not(inner) => return inner.finish(),
+            Term::OneOf { keys, .. } => keys.sort_unstable(),
+            Term::Shared { .. } | Term::Alone(_) => {}
+        }
+        1
     }
 }
 
@@ -97,9 +113,15 @@ impl WideFilter {
             return None;
         }
         let mut numbers = HashMap::new();
-        let root = arrange(filter, unlisted, &mut numbers);
+        let mut root = arrange(filter, unlisted, &mut numbers);
+        let steps = root.finish();
         let sources: BTreeMap<usize, Source> = numbers.into_iter().map(|(source, number)| (number, source)).collect();
-        Some(WideFilter { root, sources: sources.into_values().collect() })
+        Some(WideFilter { root, sources: sources.into_values().collect(), steps })
+    }
+
+    /// Returns the most steps that one evaluation takes. A list of alternatives counts as one.
+    pub fn steps(&self) -> u64 {
+        self.steps
     }
 
     /// See [`ResolvedFilter::evaluate_within`].

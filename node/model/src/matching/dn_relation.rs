@@ -1,6 +1,7 @@
 //! OpenLDAP's matching rules for the position of a DN relative to another.
 
 use crate::dn::NormDn;
+use crate::matching_rule::DN_RELATION_RULES;
 
 /// Where a value must be, seen from the asserted DN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,18 +16,14 @@ pub enum DnRelation {
     Superior,
 }
 
-const RULES: [(DnRelation, &str, &str); 4] = [
-    (DnRelation::OneLevel, "dnOneLevelMatch", "1.3.6.1.4.1.4203.666.4.8"),
-    (DnRelation::Subtree, "dnSubtreeMatch", "1.3.6.1.4.1.4203.666.4.9"),
-    (DnRelation::Subordinate, "dnSubordinateMatch", "1.3.6.1.4.1.4203.666.4.10"),
-    (DnRelation::Superior, "dnSuperiorMatch", "1.3.6.1.4.1.4203.666.4.11"),
-];
+/// In the order of [`DN_RELATION_RULES`].
+const ALL: [DnRelation; 4] = [DnRelation::OneLevel, DnRelation::Subtree, DnRelation::Subordinate, DnRelation::Superior];
 
 impl DnRelation {
     /// Looks up a rule by name or OID, ignoring case.
     pub(crate) fn of_rule(rule: &[u8]) -> Option<DnRelation> {
         let is_it = |text: &str| text.as_bytes().eq_ignore_ascii_case(rule);
-        RULES.iter().find(|(_, name, oid)| is_it(name) || is_it(oid)).map(|row| row.0)
+        DN_RELATION_RULES.iter().position(|(name, oid)| is_it(name) || is_it(oid)).map(|at| ALL[at])
     }
 
     pub(crate) fn holds(self, value: &NormDn, asserted: &NormDn) -> bool {

@@ -92,8 +92,30 @@ pub fn apply_modifications(
     modifications: impl Into<Vec<Modification>>,
     schema: &Schema,
 ) -> Result<(), ModifyError> {
+    apply_leniently(entry, modifications.into(), schema, Leniency::default())
+}
+
+/// The checks that a control has turned off.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Leniency {
+    /// Adding a value that exists, or deleting one that does not, has no effect.
+    pub permissive: bool,
+    /// NO-USER-MODIFICATION does not apply.
+    pub relaxed: bool,
+}
+
+/// Works like [`apply_modifications`], without the checks that `leniency` turns off.
+///
+/// # Errors
+/// See [`apply_modifications`].
+pub fn apply_leniently(
+    entry: &mut Entry,
+    modifications: Vec<Modification>,
+    schema: &Schema,
+    leniency: Leniency,
+) -> Result<(), ModifyError> {
     let (mut seen, mut rescanned) = (BTreeSet::new(), 0);
-    for modification in modifications.into() {
+    for mut modification in modifications {
         // The first scan of an attribute is free, however many values it has.
         if !seen.insert(modification.description.clone()) {
             rescanned += entry.get(&modification.description).map_or(0, |attribute| attribute.values.len());
@@ -103,8 +125,14 @@ pub fn apply_modifications(
         }
         let id = modification.description.id;
         let attribute = schema.attribute_by_id(id).ok_or(ModifyError::UnknownAttribute(id.0))?;
+        if leniency.permissive {
+            let Some(effective) = Step { modification: &modification, attribute, schema }.effective(entry)? else {
+                continue;
+            };
+            modification = effective;
+        }
         let step = Step { modification: &modification, attribute, schema };
-        if attribute.no_user_modification {
+        if attribute.no_user_modification && !leniency.relaxed {
             return Err(ModifyError::NoUserModification { attribute: step.name() });
         }
         match modification.op {
@@ -132,6 +160,36 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
+    /// Returns the part of the modification that changes `entry`, if there is one.
+    fn effective(&self, entry: &Entry) -> Result<Option<Modification>, ModifyError> {
+        let Modification { op, description, values } = self.modification;
+        let existing = entry.get(description).map_or(&[][..], |attribute| &attribute.values);
+        let step = |op, values| Modification { op, description: description.clone(), values };
+        match op {
+            ModOp::Delete if existing.is_empty() => return Ok(None),
+            // A missing number counts as zero.
+            ModOp::Increment
+                if existing.is_empty() && values.len() == 1 && self.attribute.syntax == Syntax::Integer =>
+            {
+                return Ok(Some(step(ModOp::Add, values.clone())));
+            }
+            ModOp::Add | ModOp::Delete if !values.is_empty() => {}
+            _ => return Ok(Some(self.modification.clone())),
+        }
+        let (mut key, mut present) = (Vec::new(), HashSet::new());
+        for value in existing {
+            present.extend(self.stored_key(value, &mut key).then(|| key.clone()));
+        }
+        let mut changes = |key| if *op == ModOp::Add { present.insert(key) } else { present.remove(&key) };
+        let left: Vec<_> = self
+            .keys()?
+            .into_iter()
+            .zip(values)
+            .filter_map(|(key, value)| changes(key).then(|| value.clone()))
+            .collect();
+        Ok((!left.is_empty()).then(|| step(*op, left)))
+    }
+
     fn add(&self, entry: &mut Entry) -> Result<(), ModifyError> {
         let Modification { description, values, .. } = self.modification;
         if values.is_empty() {

@@ -163,3 +163,11 @@ fn yescrypt_memory_kib(rest: &str) -> Result<u32, Verdict> {
 fn digit(byte: u8) -> Option<u32> {
     DIGITS.iter().position(|digit| *digit == byte).and_then(|position| u32::try_from(position).ok())
 }
+
+/// Hashes a password with SHA-512 crypt and its default number of rounds, as slapd does with
+/// `password-crypt-salt-format "$6$%.16s"`.
+pub(super) fn hash_sha512(clear: &[u8], random: [u8; 16]) -> String {
+    const ALPHABET: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    let salt: String = random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 64)])).collect();
+    pwhash::sha512_crypt::hash_with(format!("$6${salt}").as_str(), clear).expect("the salt is from crypt's alphabet")
+}

@@ -4,8 +4,9 @@
 //! Stored values are untrusted, so their cost is checked before any hashing. A value that needs
 //! too much memory or time is rejected as [`Verdict::TooExpensive`].
 //!
-//! Start with `stored`, which parses a value and dispatches to `digest`, `pbkdf`, `argon` or
-//! `crypt`. `scheme` creates new hashes, and `common` recognises easily guessed passwords.
+//! Start with `stored`, which parses a value and dispatches to `digest`, `pbkdf`, `argon`,
+//! `scram` or `crypt`. `scheme` creates new hashes, and `common` recognises easily guessed
+//! passwords.
 
 mod argon;
 mod base64_lenient;
@@ -14,6 +15,7 @@ mod crypt;
 mod digest;
 mod pbkdf;
 mod scheme;
+mod scram;
 mod stored;
 
 use subtle::ConstantTimeEq;
@@ -21,7 +23,11 @@ use subtle::ConstantTimeEq;
 pub use argon::hash_argon2id;
 pub use common::{MIN_LENGTH_ADVISED, is_common};
 pub use scheme::{Scheme, UnknownSchemeName};
-pub use stored::{clear_of, cost_kib, defect, is_clear, is_costly, is_outdated, is_slow, is_weak, scheme_of, verify};
+pub use scram::{SCRAM_ITERATIONS, ScramSecret, hmac_sha256};
+pub use stored::{
+    clear_of, cost_kib, defect, is_clear, is_costly, is_outdated, is_slow, is_weak, remote_name, scheme_of,
+    scram_secret, verify,
+};
 
 /// Longer passwords never match. Some schemes take time quadratic in the password's length.
 pub const MAX_CLEAR_BYTES: usize = 1024;

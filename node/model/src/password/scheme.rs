@@ -4,7 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::digest::{Algorithm, hash_salted};
-use super::{argon, pbkdf};
+use super::scram::{self, SCRAM_ITERATIONS, ScramSecret};
+use super::{argon, crypt, pbkdf};
 
 /// The iteration counts follow OWASP. NIST SP 800-132 asks for at least 1,000.
 const PBKDF2_SHA256_ITERATIONS: u32 = 600_000;
@@ -17,9 +18,18 @@ pub enum Scheme {
     Argon2id,
     Pbkdf2Sha256,
     Pbkdf2Sha512,
+    ScramSha256,
+    /// SHA-512 crypt, for programs that read hashes and call crypt(3).
+    Crypt,
     Ssha512,
+    Ssha384,
     Ssha256,
     Ssha,
+    Smd5,
+    Sha512,
+    Sha256,
+    Sha,
+    Md5,
     ClearText,
 }
 
@@ -29,13 +39,21 @@ pub enum Scheme {
 pub struct UnknownSchemeName(pub String);
 
 impl Scheme {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 15] = [
         Self::Argon2id,
         Self::Pbkdf2Sha256,
         Self::Pbkdf2Sha512,
+        Self::ScramSha256,
+        Self::Crypt,
         Self::Ssha512,
+        Self::Ssha384,
         Self::Ssha256,
         Self::Ssha,
+        Self::Smd5,
+        Self::Sha512,
+        Self::Sha256,
+        Self::Sha,
+        Self::Md5,
         Self::ClearText,
     ];
 
@@ -48,6 +66,14 @@ impl Scheme {
             Self::Ssha512 => "{SSHA512}",
             Self::Ssha256 => "{SSHA256}",
             Self::Ssha => "{SSHA}",
+            Self::ScramSha256 => scram::NAME,
+            Self::Crypt => "{CRYPT}",
+            Self::Ssha384 => "{SSHA384}",
+            Self::Smd5 => "{SMD5}",
+            Self::Sha512 => "{SHA512}",
+            Self::Sha256 => "{SHA256}",
+            Self::Sha => "{SHA}",
+            Self::Md5 => "{MD5}",
             Self::ClearText => "{CLEARTEXT}",
         }
     }
@@ -62,6 +88,14 @@ impl Scheme {
             Self::Ssha512 => hash_salted(name, Algorithm::Sha512, clear, &random),
             Self::Ssha256 => hash_salted(name, Algorithm::Sha256, clear, &random),
             Self::Ssha => hash_salted(name, Algorithm::Sha1, clear, &random),
+            Self::ScramSha256 => ScramSecret::derive(clear, &random, SCRAM_ITERATIONS).to_value(),
+            Self::Crypt => [name.as_bytes(), crypt::hash_sha512(clear, random).as_bytes()].concat(),
+            Self::Ssha384 => hash_salted(name, Algorithm::Sha384, clear, &random),
+            Self::Smd5 => hash_salted(name, Algorithm::Md5, clear, &random),
+            Self::Sha512 => hash_salted(name, Algorithm::Sha512, clear, &[]),
+            Self::Sha256 => hash_salted(name, Algorithm::Sha256, clear, &[]),
+            Self::Sha => hash_salted(name, Algorithm::Sha1, clear, &[]),
+            Self::Md5 => hash_salted(name, Algorithm::Md5, clear, &[]),
             // The prefix is needed only if the password itself looks like `{SCHEME}data`.
             Self::ClearText if super::scheme_of(clear).is_none() => clear.to_vec(),
             Self::ClearText => [name.as_bytes(), clear].concat(),
@@ -70,7 +104,7 @@ impl Scheme {
 
     /// Returns whether the scheme is designed to make guessing expensive.
     pub fn is_slow(self) -> bool {
-        matches!(self, Self::Argon2id | Self::Pbkdf2Sha256 | Self::Pbkdf2Sha512)
+        matches!(self, Self::Argon2id | Self::Pbkdf2Sha256 | Self::Pbkdf2Sha512 | Self::ScramSha256 | Self::Crypt)
     }
 
     /// Returns the memory needed for hashing, or 0 if it is negligible.

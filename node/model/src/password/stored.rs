@@ -4,6 +4,7 @@ use super::argon::ArgonHash;
 use super::crypt::CryptHash;
 use super::digest::{Algorithm, DigestHash};
 use super::pbkdf::PbkdfHash;
+use super::scram::ScramSecret;
 use super::{MAX_CLEAR_BYTES, Verdict, compare};
 
 /// Verifies `clear` against a stored value, using a constant-time comparison.
@@ -72,7 +73,22 @@ pub fn is_slow(stored: &[u8]) -> bool {
     Stored::parse(stored).is_ok_and(|stored| stored.is_slow())
 }
 
+/// Returns the secret in a `{SCRAM-SHA-256}` value.
+pub fn scram_secret(stored: &[u8]) -> Option<ScramSecret> {
+    match Stored::parse(stored) {
+        Ok(Stored::Scram(secret)) => Some(secret),
+        _ => None,
+    }
+}
+
+/// Returns the name in a value `{SASL}name`, which asks another server to verify the password.
+pub fn remote_name(stored: &[u8]) -> Option<&str> {
+    let (_, name) = split_scheme(stored).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("SASL"))?;
+    std::str::from_utf8(name.trim_ascii()).ok().filter(|name| !name.is_empty())
+}
+
 enum Stored<'a> {
+    Scram(ScramSecret),
     Clear(&'a [u8]),
     Digest(DigestHash),
     Pbkdf(PbkdfHash),
@@ -104,6 +120,7 @@ impl<'a> Stored<'a> {
             "PBKDF2-SHA256" => PbkdfHash::parse_text(Algorithm::Sha256, data).map(Self::Pbkdf),
             "PBKDF2-SHA512" => PbkdfHash::parse_text(Algorithm::Sha512, data).map(Self::Pbkdf),
             "PBKDF2_SHA256" => PbkdfHash::parse_binary_sha256(data).map(Self::Pbkdf),
+            "SCRAM-SHA-256" => ScramSecret::parse(data).map(Self::Scram),
             "ARGON2" => ArgonHash::parse(data).map(Self::Argon),
             // The `CRYPT-*` aliases come from 389 Directory Server.
             "CRYPT" | "CRYPT-MD5" | "CRYPT-SHA256" | "CRYPT-SHA512" => CryptHash::parse(data).map(Self::Crypt),
@@ -118,13 +135,14 @@ impl<'a> Stored<'a> {
             Self::Digest(hash) => hash.verify(clear),
             Self::Pbkdf(hash) => hash.verify(clear),
             Self::Argon(hash) => hash.verify(clear),
+            Self::Scram(secret) => secret.verify(clear),
             Self::Crypt(hash) => hash.verify(clear),
         }
     }
 
     fn cost_kib(&self) -> u32 {
         match self {
-            Self::Clear(_) | Self::Digest(_) | Self::Pbkdf(_) => 0,
+            Self::Clear(_) | Self::Digest(_) | Self::Pbkdf(_) | Self::Scram(_) => 0,
             Self::Argon(hash) => hash.memory_kib(),
             Self::Crypt(hash) => hash.memory_kib(),
         }
@@ -135,6 +153,7 @@ impl<'a> Stored<'a> {
             Self::Clear(_) | Self::Digest(_) => false,
             Self::Pbkdf(hash) => hash.is_costly(),
             Self::Argon(hash) => hash.is_costly(),
+            Self::Scram(secret) => secret.is_costly(),
             Self::Crypt(hash) => hash.is_costly(),
         }
     }
@@ -142,7 +161,7 @@ impl<'a> Stored<'a> {
     fn is_slow(&self) -> bool {
         match self {
             Self::Clear(_) | Self::Digest(_) => false,
-            Self::Pbkdf(_) | Self::Argon(_) | Self::Crypt(_) => true,
+            Self::Pbkdf(_) | Self::Argon(_) | Self::Scram(_) | Self::Crypt(_) => true,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::pending::{Def, Pending, read};
 use super::registry::Added;
-use super::{AttrId, DefinitionKind, ObjectClassId, Schema, parse, slot};
+use super::{AttrId, AttributeType, Definition, DefinitionKind, ObjectClassId, Schema, parse, slot};
 use crate::error::SchemaError;
 
 impl Schema {
@@ -104,20 +104,47 @@ impl Schema {
         }
         named.attribute_types.sort_unstable();
         named.object_classes.sort_unstable();
+        *self = self.rebuilt(pending, |definition| {
+            (!replaced.contains(&(definition.kind, definition.id))).then(|| definition.text.to_owned())
+        })?;
+        Ok(named)
+    }
+
+    /// Returns the schema with the OIDs of two attribute types exchanged. They keep their IDs.
+    ///
+    /// # Errors
+    /// Fails if another definition refers to one of them by its OID, and no longer fits.
+    pub fn with_swapped_oids(&self, [first, second]: [&AttributeType; 2]) -> Result<Schema, SchemaError> {
+        self.rebuilt(Vec::new(), |definition| {
+            let mut pairs = [(first, second), (second, first)].into_iter();
+            let pair =
+                pairs.find(|(own, _)| definition.kind == DefinitionKind::AttributeType && definition.id == own.id.0);
+            Some(
+                pair.map_or_else(
+                    || definition.text.to_owned(),
+                    |(own, other)| own.text.replacen(&own.oid, &other.oid, 1),
+                ),
+            )
+        })
+    }
+
+    /// Builds a schema from `pending` and from the text that `kept` returns for each definition.
+    fn rebuilt(
+        &self,
+        mut pending: Vec<Pending>,
+        kept: impl Fn(&Definition<'_>) -> Option<String>,
+    ) -> Result<Schema, SchemaError> {
         for definition in self.definitions() {
-            if replaced.contains(&(definition.kind, definition.id)) {
-                continue;
-            }
+            let Some(text) = kept(&definition) else { continue };
             let def = match definition.kind {
-                DefinitionKind::AttributeType => parse::attribute_type(definition.text).map(Def::Attribute),
-                DefinitionKind::ObjectClass => parse::object_class(definition.text).map(Def::Class),
+                DefinitionKind::AttributeType => parse::attribute_type(&text).map(Def::Attribute),
+                DefinitionKind::ObjectClass => parse::object_class(&text).map(Def::Class),
             };
             let def = def.map_err(|problem| SchemaError { line: 0, problem })?;
             pending.push(Pending { line: 0, number: Some(definition.id), def });
         }
         let mut schema = Self::empty();
         schema.add_all(pending, &mut Added::default())?;
-        *self = schema;
-        Ok(named)
+        Ok(schema)
     }
 }

@@ -1,7 +1,7 @@
 //! Publishes the schema in the subschema subentry (RFC 4512, 4.2).
 
 use super::Schema;
-use crate::matching_rule::{MatchingRule, RuleKind};
+use crate::matching_rule::{DN_RELATION_RULES, IN_CHAIN_RULE, MatchingRule, RuleKind};
 use crate::syntax::Syntax;
 
 impl Schema {
@@ -11,7 +11,7 @@ impl Schema {
             ("objectClasses", self.object_classes().map(|class| class.text.clone()).collect()),
             ("attributeTypes", self.attributes().map(|attribute| attribute.text.clone()).collect()),
             ("ldapSyntaxes", Syntax::all().map(describe_syntax).collect()),
-            ("matchingRules", MatchingRule::all().map(describe_rule).collect()),
+            ("matchingRules", MatchingRule::all().map(describe_rule).chain(describe_filter_rules()).collect()),
             ("matchingRuleUse", MatchingRule::all().filter_map(|rule| self.describe_use(rule)).collect()),
         ]
     }
@@ -48,4 +48,12 @@ fn describe_syntax(syntax: Syntax) -> String {
 
 fn describe_rule(rule: MatchingRule) -> String {
     format!("( {} NAME '{}' SYNTAX {} )", rule.oid(), rule.name(), rule.syntax().oid())
+}
+
+/// Describes the rules that only extensible matches on DNs can name.
+fn describe_filter_rules() -> impl Iterator<Item = String> {
+    let syntax = MatchingRule::DistinguishedNameMatch.syntax().oid();
+    let named =
+        DN_RELATION_RULES.into_iter().map(move |(name, oid)| format!("( {oid} NAME '{name}' SYNTAX {syntax} )"));
+    named.chain([format!("( {IN_CHAIN_RULE} DESC 'In chain' SYNTAX {syntax} )")])
 }

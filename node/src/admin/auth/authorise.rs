@@ -206,7 +206,7 @@ mod tests {
     #[tokio::test]
     async fn the_login_queue_is_bounded() {
         let logins = Logins::new();
-        let passwords = Passwords::new(1, std::sync::Arc::new(bindery_raft::SystemRandomness));
+        let passwords = Passwords::new(1, None, std::sync::Arc::new(bindery_raft::SystemRandomness));
         let (attempt, stored) =
             (Attempt { account: Account::Admin, source: 0, last: LastLogin::Never }, [b"x".to_vec()]);
         let verify = |is_admin| logins.verify(&passwords, attempt, &stored, b"x", is_admin);

@@ -17,8 +17,9 @@ pub fn lock(view: &ReadView, dn: &str) -> Result<(Command, bool), OpError> {
     Ok((command, account.is_none_or(|account| !account.state.disabled)))
 }
 
-/// Returns the state of the account `dn` at the time `now_us`.
-pub fn show(view: &ReadView, dn: &str, now_us: i64) -> Result<GetAccountReply, Status> {
+/// Returns the state of the account `dn` at the time `now_us`. `passes_through` says whether the
+/// node has a server for `{SASL}` passwords.
+pub fn show(view: &ReadView, dn: &str, now_us: i64, passes_through: bool) -> Result<GetAccountReply, Status> {
     let target = view.bind_target(dn).map_err(convert::of_refusal)?;
     if target.is_none() {
         // The error from `locate` names the nearest existing ancestor.
@@ -38,7 +39,7 @@ pub fn show(view: &ReadView, dn: &str, now_us: i64) -> Result<GetAccountReply, S
         }
         describe(account, now_us, &mut reply);
     }
-    let defects: Option<Vec<String>> = passwords.iter().map(|stored| defect(stored)).collect();
+    let defects: Option<Vec<String>> = passwords.iter().map(|stored| defect(stored, passes_through)).collect();
     reply.reason = match &defects {
         _ if passwords.is_empty() => {
             "the entry has no userPassword, or no access rule grants \"by anonymous auth\" on it".to_owned()
@@ -56,12 +57,13 @@ pub fn show(view: &ReadView, dn: &str, now_us: i64) -> Result<GetAccountReply, S
 }
 
 /// Returns the reason why no password can match a stored value, or `None` if it is usable.
-fn defect(stored: &[u8]) -> Option<String> {
+fn defect(stored: &[u8], passes_through: bool) -> Option<String> {
     let scheme = password::scheme_of(stored).unwrap_or_default().to_ascii_uppercase();
     Some(match (password::defect(stored), scheme.as_str()) {
         (None, _) if password::clear_of(stored).is_some_and(<[u8]>::is_empty) => "the password is empty".to_owned(),
         (None, _) => return None,
-        (_, "SASL") => "{SASL} passwords are verified by another server, which Bindery does not ask".to_owned(),
+        _ if passes_through && password::remote_name(stored).is_some() => return None,
+        (_, "SASL") => "{SASL} passwords are verified by another server, but ldap.pass_through names none".to_owned(),
         (Some(Verdict::TooExpensive), _) => format!("the {{{scheme}}} hash takes too much time or memory to verify"),
         (_, "CRYPT") => "the {CRYPT} value is disabled, damaged, or of an unknown method".to_owned(),
         (Some(Verdict::UnknownScheme), _) => format!("the scheme {{{scheme}}} is not supported"),

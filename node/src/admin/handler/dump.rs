@@ -148,6 +148,7 @@ fn matches(view: &ReadView, dn: &str, filter: Option<&Filter>) -> Result<bool, O
     let request = SearchRequest {
         for_replica: false,
         memo: None,
+        extras: Default::default(),
         base: dn,
         scope: Scope::Base,
         filter,

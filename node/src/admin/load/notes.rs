@@ -45,12 +45,15 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
             "dropped {} of {name}, which cannot be empty (first in line {line})",
             counted(count, "empty value", "empty values")
         ),
+        Remark::UnusablePassword(scheme) if scheme == "SASL" => format!(
+            "warning: {} with {{SASL}} will not work (first in line {line}) unless ldap.pass_through names a server on every node",
+            counted(count, "password", "passwords")
+        ),
         Remark::UnusablePassword(scheme) => format!(
             "warning: {} with {{{scheme}}} will not work (first in line {line}): {}; set new ones with \"bindery passwd\"",
             counted(count, "password", "passwords"),
             match scheme.as_str() {
-                "SASL" | "KERBEROS" | "K5KEY" | "RADIUS" =>
-                    "they are verified by another server, which Bindery does not ask",
+                "KERBEROS" | "K5KEY" | "RADIUS" => "they are verified by another server, which Bindery does not ask",
                 _ => "the hashes are disabled, damaged, too costly or of an unsupported kind",
             }
         ),

@@ -57,6 +57,8 @@ pub fn spawn(node: &Node) -> Result<Running, String> {
     command
         .args(["serve", "--stop-with-stdin", "--config"])
         .arg(&node.config_file)
+        // Without jemalloc, each thread would otherwise keep the 19 MiB of its last password hash.
+        .env("MALLOC_MMAP_THRESHOLD_", "524288")
         .stdin(Stdio::piped())
         .stdout(log.try_clone().map_err(failed)?)
         .stderr(log)

@@ -34,16 +34,12 @@ pub fn rules(contexts: &[ContextRules], global: &[&Directive]) -> Vec<String> {
         contexts.iter().for_each(|context| put_context(context, global, &mut lines));
     }
     put(global, None, &mut lines);
-    if lines.is_empty() && !(global.is_empty() && contexts.iter().all(|context| context.rules.is_empty())) {
-        // All rules were dropped, but slapd's implicit final deny still applies.
-        lines.push("access to * by * none".to_owned());
-    }
     lines
 }
 
-/// Appends `rules`, narrowed to `scope` if given. Skips the rule for the local root user.
+/// Appends `rules`, narrowed to `scope` if given.
 fn put(rules: &[&Directive], scope: Option<&str>, lines: &mut Vec<String>) {
-    lines.extend(rules.iter().filter(|rule| !is_local_root_rule(rule)).map(|rule| line(rule, scope)));
+    lines.extend(rules.iter().map(|rule| line(rule, scope)));
 }
 
 /// Appends the rules of one naming context so that they do not affect the others.
@@ -77,21 +73,6 @@ pub fn requires_bind(directive: &Directive) -> bool {
 /// Returns whether a rule has a DN pattern, which may match entries outside its own database.
 pub fn has_dn_pattern(rule: &Directive) -> bool {
     target(rule).iter().any(|word| word.to_ascii_lowercase().starts_with("dn.regex="))
-}
-
-/// Returns whether this is the usual rule that gives the local root user full access. Bindery has
-/// no such identity, and root uses `admin.sock` instead.
-pub fn is_local_root_rule(rule: &Directive) -> bool {
-    match rule.words.as_slice() {
-        [to, all, by, who, manage, by_rest, rest, go_on] => {
-            [to, all, by, manage, by_rest, rest, go_on]
-                .iter()
-                .zip(["to", "*", "by", "manage", "by", "*", "break"])
-                .all(|(word, expected)| word.eq_ignore_ascii_case(expected))
-                && who.to_ascii_lowercase().ends_with("cn=peercred,cn=external,cn=auth")
-        }
-        _ => false,
-    }
 }
 
 /// Returns the words between "to" and the first "by".
@@ -129,6 +110,6 @@ pub fn written(word: &str) -> String {
 }
 
 /// Quotes `text`, escaping backslashes and quotation marks.
-fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }

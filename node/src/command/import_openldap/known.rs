@@ -1,25 +1,23 @@
 //! Explanations for the directives and overlays that Bindery does not need or does not support.
 
-use bindery_model::password::Scheme;
-
 use super::directives::Directive;
 use super::report::Outcome::{self, Needless, Open};
 use crate::limits::{IDLE_ANONYMOUS, IDLE_BOUND};
 
-const PASS_THROUGH: &str = "passwords that another server verifies ({SASL}, {KERBEROS}, {RADIUS}) will not work: give \
-    these accounts new passwords";
+const PASS_THROUGH: &str = "another LDAP server can verify {SASL} passwords: set [ldap.pass_through] in each node's \
+    configuration. {KERBEROS} and {RADIUS} passwords will not work: give these accounts new passwords";
+
+/// Returns whether a directive names a password scheme or a module that asks another server.
+pub fn is_pass_through(directive: &Directive) -> bool {
+    let value = directive.first().to_ascii_lowercase();
+    ["{sasl}", "kerberos", "radius", "{k5key}"].iter().any(|name| value.contains(name))
+}
 
 /// Explains a directive whose value asks for something that Bindery does differently.
 pub fn difference(directive: &Directive) -> Option<String> {
     let value = directive.first().to_ascii_lowercase();
-    let is_pass_through = ["{sasl}", "kerberos", "radius", "{k5key}"].iter().any(|name| value.contains(name));
     Some(match directive.key().as_str() {
-        "moduleload" | "passwordhash" if is_pass_through => PASS_THROUGH.to_owned(),
-        "passwordhash" if value != "{argon2}" => format!(
-            "new passwords are stored as {{ARGON2}}; if programs read hashes, or you may return to slapd, run \
-             \"bindery config set password.scheme {}\"",
-            value.parse().unwrap_or(Scheme::Ssha)
-        ),
+        "moduleload" | "passwordhash" if is_pass_through(directive) => PASS_THROUGH.to_owned(),
         "lastmod" if directive.is_off() => {
             "Bindery always records who changed an entry and when; access rules can hide these attributes".to_owned()
         }
@@ -149,7 +147,6 @@ const DIRECTIVES: Known = &[
         &["loglevel", "logfile", "logfileformat", "logfileonly", "logfilerotate", "reverselookup"],
     ),
     (Needless, "use /metrics or \"bindery top\"", &["monitoring"]),
-    (Needless, "this is also the default of password.scheme", &["passwordhash"]),
     (Needless, "always enabled", &["lastmod"]),
     (Needless, "clients find the schema through subschemaSubentry", &["schemadn"]),
     (Needless, "Bindery stores a naming context and its subordinates as one tree", &["subordinate"]),
@@ -174,7 +171,7 @@ const DIRECTIVES: Known = &[
     ),
     (
         Open,
-        "\"client_ca\" in [ldap.tls] makes client certificates mandatory: set it only if this is \"demand\" or \"hard\"",
+        "\"client_ca\" in [ldap.tls] makes client certificates mandatory; for \"allow\" and \"try\", also set \"client_cert_optional\"",
         &["tlsverifyclient"],
     ),
     (
@@ -188,8 +185,12 @@ const DIRECTIVES: Known = &[
         "remote clients need TLS to send passwords; to require it for all requests, append \"?require_tls\" to the ldap.listen URL",
         &["security"],
     ),
-    (Needless, "passwords are always accepted over a Unix socket", &["localssf"]),
-    (Needless, "SASL is not supported", &["saslsecprops", "saslcbinding"]),
+    (Needless, "a Unix socket always accepts passwords, and its strength is 71 for access rules", &["localssf"]),
+    (
+        Needless,
+        "the setting sasl.mechanisms selects the mechanisms, and channel binding is built in",
+        &["saslsecprops", "saslcbinding"],
+    ),
     (
         Open,
         "only LDAP version 3 is supported, and a bind needs both a DN and a password, or neither",
@@ -202,7 +203,7 @@ const DIRECTIVES: Known = &[
     ),
     (
         Open,
-        "SASL is not supported: clients must bind with a DN and a password",
+        "SASL offers EXTERNAL, PLAIN and SCRAM-SHA-256 with the passwords in entries, but no GSSAPI and no realms",
         &[
             "saslauxprops",
             "saslauxpropsdontusecopy",
@@ -210,8 +211,6 @@ const DIRECTIVES: Known = &[
             "saslhost",
             "saslrealm",
             "authidrewrite",
-            "authzregexp",
-            "authzpolicy",
         ],
     ),
     (Open, "Bindery will not block writes: remove write access from the access rules", &["readonly", "restrict"]),
@@ -245,15 +244,18 @@ const OVERLAYS: Known = &[
     (Open, NESTED_GROUPS, &["nestgroup"]),
     (Open, "values are checked against the schema only", &["constraint"]),
     (Open, "values are returned in the order in which they were added", &["valsort"]),
-    (Open, "server-side sorting and virtual list views are not supported, but paged results are", &["sssvlv"]),
+    (Needless, "server-side sorting and virtual list views are built in", &["sssvlv"]),
+    (Needless, "the dereference control is built in", &["deref"]),
+    (Needless, "the authorization identity control is built in", &["authzid"]),
     (Open, "\"bindery config set password.last_success 3600\" records logins", &["lastbind"]),
     (Open, "move the shared values into a collectiveAttributeSubentry (RFC 3671)", &["collect"]),
     (Open, "entries do not expire", &["dds"]),
     (
         Open,
         "Bindery does not proxy to other servers: load a copy of their entries",
-        &["chain", "pcache", "proxycache", "translucent", "rwm", "remoteauth", "pbind"],
+        &["chain", "pcache", "proxycache", "translucent", "rwm"],
     ),
+    (Open, "give these accounts {SASL} passwords, and set [ldap.pass_through] on each node", &["remoteauth", "pbind"]),
     (Open, "one-time passwords are not supported", &["otp", "totp"]),
     (Open, "Samba and Kerberos passwords are not synchronised with userPassword", &["smbk5pwd"]),
 ];

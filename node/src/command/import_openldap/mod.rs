@@ -42,8 +42,8 @@ use translate::Plan;
 const SLAPD_FOLDERS: [&str; 2] = ["/etc/ldap/slapd.d", "/etc/openldap/slapd.d"];
 
 /// The configuration shows neither which passwords the entries have, nor who reads them.
-const PASSWORD_ADVICE: &str = "\nPasswords that another server verifies, such as {SASL}name@REALM, will not work. \
-    \"bindery load\" reports them.\nIf programs read password hashes, or you may return to the old server, choose \
+const PASSWORD_ADVICE: &str = "\nPasswords that another server verifies, such as {SASL}name@REALM, will not work \
+    without [ldap.pass_through]. \"bindery load\" reports them.\nIf programs read password hashes, or you may return to the old server, choose \
     password.scheme first (docs/migration.md).";
 
 /// Import an OpenLDAP configuration: schema, suffixes, indexes, groups, limits and access rules

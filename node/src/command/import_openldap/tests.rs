@@ -24,6 +24,7 @@ attributetype ( ourOID:1 NAME 'badge' SUP name )
 attributetype ( 2.5.4.3 NAME 'cn' SUP name )
 sizelimit 600
 password-hash {SSHA}
+access to * by dn.exact=gidNumber=0+uidNumber=0,cn=peercred,cn=external,cn=auth manage by * break
 access to dn.base="" by * read
 
 database config
@@ -135,6 +136,7 @@ fn both_formats_produce_the_same_plan() {
                 "# Read by \"bindery config apply\".",
                 "suffix dc=example,dc=com",
                 "set names.escape hex",
+                "set password.scheme {SSHA}",
                 "set limits.anonymous.entries 600",
                 "set limits.bound.entries unlimited",
                 "set groups.member_of groupOfNames:member",
@@ -151,6 +153,7 @@ fn both_formats_produce_the_same_plan() {
             [
                 "access to attrs=userPassword by self write by anonymous auth by * none",
                 "access to * by dn.exact=\"cn=reader, ou=a b,dc=example,dc=com\" read by users search",
+                "access to * by dn.exact=\"gidNumber=0+uidNumber=0,cn=peercred,cn=external,cn=auth\" manage by * break",
                 "access to dn.base=\"\" by * read",
             ]
         );
@@ -290,7 +293,7 @@ fn a_database_without_rules_shows_no_passwords() {
     );
     let of_root = "access to * by dn.exact=gidNumber=0+uidNumber=0,cn=peercred,cn=external,cn=auth manage by * break\n";
     let plan = read(&format!("{of_root}database mdb\nsuffix o=a\n"));
-    assert_eq!(plan.access.lines().skip(1).collect::<Vec<_>>(), ["access to * by * none"]);
+    assert_eq!(plan.access.replace('"', "").lines().skip(1).collect::<Vec<_>>(), [of_root.trim()]);
     let alike = "access to * by users read\n";
     let plan = read(&format!("database mdb\nsuffix o=a\n{alike}database mdb\nsuffix o=b\n{alike}"));
     assert_eq!(plan.access.lines().skip(1).collect::<Vec<_>>(), [alike.trim()]);
@@ -300,12 +303,23 @@ fn a_database_without_rules_shows_no_passwords() {
 #[test]
 fn unsupported_rules_are_kept_for_manual_review() {
     let plan =
-        read("database mdb\nsuffix o=a\naccess to * by ssf=128 read by * none\naccess to attrs=nosuch by * read\n");
-    assert!(!plan.access_is_usable && plan.access.contains("ssf=128"));
+        read("database mdb\nsuffix o=a\naccess to * by domain=a read by * none\naccess to attrs=nosuch by * read\n");
+    assert!(!plan.access_is_usable && plan.access.contains("domain=a"));
     let said = said(&plan, "access");
-    for (at, why) in ["the connection", "nosuch"].into_iter().enumerate() {
+    for (at, why) in ["domain", "nosuch"].into_iter().enumerate() {
         assert!(said[at].0 == Outcome::Open && said[at].1.contains(why), "{said:?}");
     }
+}
+
+#[test]
+fn the_mapping_of_names_and_the_proxy_policy_become_settings() {
+    let rules = [r#""^uid=([^,]+),cn=auth$" "ldap:///o=a??sub?(uid=$1)""#, r#""^cn=(.*)\\.x$" "cn=$1,o=a""#];
+    let conf = format!("authz-regexp {}\nsasl-regexp {}\nauthz-regexp a $1\nauthz-policy both\n", rules[0], rules[1]);
+    let plan = read(&format!("{conf}database mdb\nsuffix o=a\naccess to * by ssf=128 read\n"));
+    let expected = format!("set authz.regexp authz-regexp {}\nset authz.policy any\n", rules.join(" authz-regexp "));
+    assert!(plan.settings.contains(&expected), "{}", plan.settings);
+    assert_eq!(said(&plan, "authz-regexp")[1].0, Outcome::Open);
+    assert!(plan.access_is_usable_at(4) && !plan.access_is_usable_at(3));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use bindery_directory::access::{self as rules, AccessRules, Preset};
 use bindery_directory::index::IndexTypes;
 use bindery_directory::index::keys;
-use bindery_directory::{ACCESS_RULES, KnownSetting, LIMIT_RULES, Virtuals};
+use bindery_directory::{ACCESS_RULES, AUTHZ_REGEXP, KnownSetting, LIMIT_RULES, Virtuals};
 use bindery_model::schema::{AttrId, Schema};
 
 use super::directives::Directive;
@@ -13,7 +13,7 @@ use super::limits::Limits;
 use super::report::Outcome::{self, Needless, Open, Taken};
 use super::report::{Note, Notes};
 use super::{access, known, schema, unique};
-use crate::admin::rule_needs::{self, RuleNeeds};
+use crate::admin::rule_needs::RuleNeeds;
 
 /// The result of the translation.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ pub struct Plan {
 impl Plan {
     /// Returns whether a cluster at this feature level can enforce all access rules.
     pub fn access_is_usable_at(&self, level: u32) -> bool {
-        self.access_is_usable && (level >= rule_needs::LEVEL || self.access_needs.describe().is_none())
+        self.access_is_usable && level >= self.access_needs.level()
     }
 }
 
@@ -83,6 +83,8 @@ struct Translation<'a> {
     indexes: Vec<(AttrId, IndexTypes)>,
     /// The URIs of the uniqueness domains collected so far.
     unique: String,
+    /// The `authz-regexp` rules collected so far.
+    mapping: String,
     administrator: Option<String>,
 }
 
@@ -94,6 +96,7 @@ impl<'a> Translation<'a> {
             lines: Vec::new(),
             indexes: Vec::new(),
             unique: String::new(),
+            mapping: String::new(),
             administrator: None,
         }
     }
@@ -146,13 +149,21 @@ impl<'a> Translation<'a> {
                 "addcontentacl" if directive.is_off() => {
                     (Needless, "also off in Bindery: permission to add an entry covers all its attributes".to_owned())
                 }
-                "addcontentacl" => match self.set("access.add_content", "on") {
-                    Ok(()) => (
-                        Taken,
-                        "access rules apply to the attributes of new entries, in all naming contexts".to_owned(),
-                    ),
-                    Err(why) => (Open, why),
-                },
+                "addcontentacl" => {
+                    let meaning = "access rules apply to the attributes of new entries, in all naming contexts";
+                    self.take("access.add_content", "on", meaning)
+                }
+                "authzregexp" | "saslregexp" => self.identity_mapping(directive),
+                "authzpolicy" | "saslauthzpolicy" => {
+                    let policy = directive.first().to_ascii_lowercase().replace("both", "any");
+                    self.take("authz.policy", &policy, "who may act as another user")
+                }
+                "passwordhash" if !known::is_pass_through(directive) => self.password_scheme(directive),
+                "tlsverifyclient" if !directive.is_off() => {
+                    // slapd counts a client with any valid certificate among the users.
+                    self.set("sasl.unmapped", "users").expect("a valid choice");
+                    other("tlsverifyclient", directive, overlay)
+                }
                 "attributeoptions" => self.attribute_options(directives),
                 "index" => self.index(directive, &mut default_types),
                 "rootdn" => self.administrator(directive.first()),
@@ -162,14 +173,10 @@ impl<'a> Translation<'a> {
                 _ if access::requires_bind(directive) => {
                     (Taken, "clients must bind with a password before they can read anything".to_owned())
                 }
-                "ppolicydefault" => match self.set("password.policy", directive.first()) {
-                    Ok(()) => (Taken, "the default password policy".to_owned()),
-                    Err(why) => (Open, why),
-                },
-                "ppolicyuselockout" if !directive.is_off() => match self.set("password.policy_tells_lock", "on") {
-                    Ok(()) => (Taken, "clients that ask are told that an account is locked".to_owned()),
-                    Err(why) => (Open, why),
-                },
+                "ppolicydefault" => self.take("password.policy", directive.first(), "the default password policy"),
+                "ppolicyuselockout" if !directive.is_off() => {
+                    self.take("password.policy_tells_lock", "on", "clients that ask are told that an account is locked")
+                }
                 "overlay" => {
                     overlay = Some(directive.first());
                     let (outcome, text) = known::overlay(directive.first());
@@ -189,6 +196,33 @@ impl<'a> Translation<'a> {
         limits
     }
 
+    /// Translates a directive that corresponds to one setting.
+    fn take(&mut self, name: &str, value: &str, meaning: &str) -> (Outcome, String) {
+        self.set(name, value).map_or_else(|why| (Open, why), |()| (Taken, meaning.to_owned()))
+    }
+
+    /// The rules of all `authz-regexp` directives add up, in their order.
+    fn identity_mapping(&mut self, directive: &Directive) -> (Outcome, String) {
+        let words: Vec<String> = directive.words.iter().map(|word| access::quoted(word)).collect();
+        let all = format!("{} authz-regexp {}", self.mapping, words.join(" "));
+        let note = self.take(AUTHZ_REGEXP, all.trim(), "maps the names of SASL clients to entries");
+        if note.0 == Taken {
+            self.mapping = all;
+        }
+        note
+    }
+
+    fn password_scheme(&mut self, directive: &Directive) -> (Outcome, String) {
+        let scheme = directive.first().to_ascii_uppercase();
+        match self.set("password.scheme", &scheme) {
+            Ok(()) if directive.words.len() > 1 => (Open, format!("new passwords are stored as {scheme} only")),
+            Ok(()) => (Taken, format!("new passwords are stored as {scheme}")),
+            Err(why) => {
+                (Open, format!("new passwords are stored as {{ARGON2}}, and existing ones keep working: {why}"))
+            }
+        }
+    }
+
     /// The options of all `attributeoptions` directives add up.
     fn attribute_options(&mut self, directives: &[&Directive]) -> (Outcome, String) {
         let all = directives.iter().filter(|one| one.key() == "attributeoptions");
@@ -196,10 +230,7 @@ impl<'a> Translation<'a> {
         if options.is_empty() {
             return (Open, "Bindery accepts the options that attributes.options lists".to_owned());
         }
-        match self.set("attributes.options", &options.join(" ")) {
-            Ok(()) => (Taken, "the attribute options that entries may use".to_owned()),
-            Err(why) => (Open, why),
-        }
+        self.take("attributes.options", &options.join(" "), "the attribute options that entries may use")
     }
 
     fn unique(&mut self, domain: &unique::Domain) -> Result<(), String> {
@@ -318,7 +349,7 @@ impl<'a> Translation<'a> {
 
     fn note_access_rules(&mut self, directives: &[&Directive], are_alike: bool, groups: &Groups) {
         for rule in directives.iter().filter(|one| one.key() == "access") {
-            if access::among(&[rule]).len() == 1 && !access::is_local_root_rule(rule) {
+            if access::among(&[rule]).len() == 1 {
                 match check_rules(&access::line(rule, None), self.schema, groups).map(RuleNeeds::describe) {
                     Ok(None) => {}
                     Ok(Some(needs)) => self.notes.add(rule, Taken, needs),
@@ -334,7 +365,6 @@ impl<'a> Translation<'a> {
             }
             let (outcome, text) = match rule {
                 _ if !rule.first().eq_ignore_ascii_case("to") => (Open, "this is not an access rule"),
-                _ if access::is_local_root_rule(rule) => (Needless, "root has full access through admin.sock"),
                 _ if !are_alike && access::has_dn_pattern(rule) => {
                     (Open, "imported, but check its pattern, which may now match in other naming contexts")
                 }

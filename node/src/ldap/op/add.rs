@@ -2,7 +2,6 @@
 
 use bindery_directory::command::Command;
 use bindery_directory::op::add;
-use bindery_directory::{Identity, ReadLevel};
 use bindery_wire::request::AddRequest;
 
 use super::request::{check_values, description_text, dn_text, require_here};
@@ -18,12 +17,10 @@ pub async fn add(
     controls: &RequestControls,
 ) -> Result<Command, Answer> {
     require_here(connection, request.dn, controls)?;
-    let reads = &connection.server.reads;
-    let mut view = reads.latest();
-    if connection.identity != Identity::Admin && view.settings().in_force().checks_added_content {
-        // Only this node checks access to the content, so its view must include every revoked
-        // right. A strict read costs no availability, since the add needs a quorum anyway.
-        view = reads.read(ReadLevel::Strict, 0).await?.view;
+    let (mut view, leniency) = (connection.latest(), controls.leniency());
+    if add::checks_content(&view, &connection.identity) {
+        // A strict read costs no availability, since the add needs a quorum anyway.
+        view = connection.catch_up().await?;
     }
     check_values(request.attributes.iter().map(|attribute| attribute.values.len()))?;
     let mut attributes = Vec::with_capacity(request.attributes.len());
@@ -34,7 +31,7 @@ pub async fn add(
     }
     let mut request = add::AddRequest { dn: dn_text(request.dn)?, attributes };
     if !request.attributes.iter().any(|(name, _)| password::is_password(&view, name)) {
-        return Ok(add::prepare(&view, &connection.identity, request)?);
+        return Ok(add::prepare_with(&view, &connection.identity, request, leniency)?);
     }
     password::judge_added(connection, &view, &request)?;
     let sets_admin_password =
@@ -43,13 +40,13 @@ pub async fn add(
         &view,
         request.attributes.iter().map(|(name, values)| (name.as_str(), values.as_slice())),
     )? {
-        add::prepare(&view, &connection.identity, request.clone())?;
+        add::prepare_with(&view, &connection.identity, request.clone(), leniency)?;
         for (description, values) in &mut request.attributes {
             password::hash_clear_values(connection, &view, description, values).await?;
         }
     }
     if sets_admin_password {
-        return admin_entry::prepare_add(&view, &connection.identity, request);
+        return admin_entry::prepare_add(&view, &connection.identity, request, leniency);
     }
-    Ok(add::prepare(&view, &connection.identity, request)?)
+    Ok(add::prepare_with(&view, &connection.identity, request, leniency)?)
 }

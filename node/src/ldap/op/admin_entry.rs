@@ -2,13 +2,15 @@
 //!
 //! Binds use the password in the settings. An entry with that DN is optional, and holds a copy.
 
-use bindery_directory::command::{ChangeKind, Command, Operation, SetAdmin};
+use bindery_directory::command::{ChangeKind, Command, Operation, SetAdmin, WriteControls};
 use bindery_directory::op::{add, configure, modify};
 use bindery_directory::{CONFORMANCE_LEVEL, Identity, ReadView};
 use bindery_model::dn::Dn;
+use bindery_model::modify::Leniency;
 use bindery_model::password;
 
 use super::password::is_password;
+use crate::ldap::controls::{RareControls, RequestControls};
 use crate::ldap::respond::Answer;
 
 pub(super) fn is_named(view: &ReadView, dn: &str) -> bool {
@@ -43,9 +45,14 @@ fn added(view: &ReadView, request: &add::AddRequest) -> Vec<Vec<u8>> {
 }
 
 /// Builds the command for an add that [`adopts`] its password.
-pub(super) fn prepare_add(view: &ReadView, identity: &Identity, request: add::AddRequest) -> Result<Command, Answer> {
+pub(super) fn prepare_add(
+    view: &ReadView,
+    identity: &Identity,
+    request: add::AddRequest,
+    leniency: Leniency,
+) -> Result<Command, Answer> {
     let admin_password = added(view, &request).pop();
-    Ok(Command { level: CONFORMANCE_LEVEL, admin_password, ..add::prepare(view, identity, request)? })
+    Ok(Command { level: CONFORMANCE_LEVEL, admin_password, ..add::prepare_with(view, identity, request, leniency)? })
 }
 
 /// Builds the command for a modify whose passwords have been checked and hashed.
@@ -53,7 +60,7 @@ pub(super) fn prepare_modify(
     view: &ReadView,
     identity: &Identity,
     mut request: modify::ModifyRequest,
-    has_assertion: bool,
+    controls: &RequestControls,
 ) -> Result<Command, Answer> {
     let mut passwords = vec![view.settings().admin_password().to_vec()];
     for (kind, _, values) in request.changes.extract_if(.., |(_, name, _)| is_password(view, name)) {
@@ -65,7 +72,9 @@ pub(super) fn prepare_modify(
         }
     }
     let [new] = <[Vec<u8>; 1]>::try_from(passwords).map_err(|_| needs_one_password())?;
-    if request.changes.is_empty() && !has_assertion {
+    let RareControls { assertion, transaction, write, .. } = controls.rare();
+    let needs_entry = assertion.is_some() || transaction.is_some() || *write != WriteControls::default();
+    if request.changes.is_empty() && !needs_entry {
         return Ok(configure::prepare(identity, Operation::SetAdmin(SetAdmin { dn: None, password: Some(new) }))?);
     }
     if view.feature_level() < CONFORMANCE_LEVEL {
@@ -74,5 +83,9 @@ pub(super) fn prepare_modify(
         ));
     }
     request.changes.push((ChangeKind::Replace, "userPassword".to_owned(), vec![new.clone()]));
-    Ok(Command { level: CONFORMANCE_LEVEL, admin_password: Some(new), ..modify::prepare(view, identity, request)? })
+    Ok(Command {
+        level: CONFORMANCE_LEVEL,
+        admin_password: Some(new),
+        ..modify::prepare_with(view, identity, request, controls.leniency())?
+    })
 }

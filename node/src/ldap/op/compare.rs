@@ -23,7 +23,7 @@ async fn run(
     require_here(connection, request.dn, controls)?;
     let dn = dn_text(request.dn)?;
     let view = connection.view(controls).await?;
-    if let Some(filter) = &controls.assertion {
+    if let Some(filter) = &controls.rare().assertion {
         view.require_assertion(&dn, &connection.identity, filter)?;
     }
     let assertion = &request.assertion;

@@ -1,73 +1,107 @@
-//! Extended operations (RFC 4511 4.12): Who am I? (RFC 4532) and password modify (RFC 3062).
+//! Extended operations (RFC 4511 4.12): Who am I? (RFC 4532), password modify (RFC 3062) and
+//! Cancel (RFC 3909). `transaction` has two more.
 
-use bindery_directory::command::{ChangeKind, PasswordEvent};
-use bindery_directory::op::modify;
+use bindery_directory::command::{ChangeKind, Operation, PasswordEvent, SetAdmin};
+use bindery_directory::op::{configure, modify};
 use bindery_directory::{Identity, ReadView};
 use bindery_model::dn::Dn;
 use bindery_model::password::Scheme;
-use bindery_wire::extended::{PasswordModifyRequest, write_password_modify_response};
-use bindery_wire::oid::extended as oid;
+use bindery_wire::ResultCode;
+use bindery_wire::extended::{PasswordModifyRequest, decode_cancel, write_password_modify_response};
+use bindery_wire::oid::{control, extended as oid};
 use bindery_wire::request::ExtendedRequest;
 
-use super::write::replicate;
-use super::{login, password};
+use super::login::{self, Proof};
+use super::{password, proxied, transaction, write};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
+use crate::ldap::transaction::Earlier;
 use crate::limits;
 
-/// Performs an extended operation. Returns the result and the optional response value.
+/// Performs the extended operation in the message `id`.
 pub async fn extended(
     connection: &mut Connection,
+    id: i32,
     request: &ExtendedRequest<'_>,
     controls: &RequestControls,
-) -> (Answer, Option<Vec<u8>>) {
+) -> Answer {
+    let answer = perform(connection, id, request, controls).await.unwrap_or_else(|refusal| refusal);
+    write::note_outcome(connection, id, controls, &answer);
+    answer
+}
+
+async fn perform(
+    connection: &mut Connection,
+    id: i32,
+    request: &ExtendedRequest<'_>,
+    controls: &RequestControls,
+) -> Result<Answer, Answer> {
+    refuse_controls(request, controls)?;
     let name = String::from_utf8_lossy(request.name);
     match name.as_ref() {
-        oid::WHO_AM_I if request.value.is_some() => (Answer::protocol("Who am I? takes no value"), None),
-        oid::WHO_AM_I => match connection.require_active_now() {
-            Ok(()) => who_am_i(connection),
-            Err(answer) => (answer, None),
-        },
-        oid::PASSWORD_MODIFY => match password_modify(connection, request.value, controls).await {
-            Ok(value) => (Answer::success(), value),
-            Err(answer) => (answer, None),
-        },
-        _ => (Answer::unknown_extended_operation(&name), None),
+        oid::WHO_AM_I if request.value.is_some() => Err(Answer::protocol("Who am I? takes no value")),
+        oid::WHO_AM_I => {
+            connection.require_active_now().map(|()| Answer::success().with_value(proxied::authz_id(connection)))
+        }
+        oid::PASSWORD_MODIFY => password_modify(connection, id, request.value, controls).await,
+        oid::CANCEL => cancel(connection, id, request.value),
+        oid::TRANSACTION_START => transaction::start(connection, id, request.value),
+        oid::TRANSACTION_END => transaction::end(connection, request.value).await,
+        _ => Err(Answer::unknown_extended_operation(&name)),
     }
 }
 
-/// Returns the authorisation identity (RFC 4513 5.2.1.8), which is empty for an anonymous client.
-fn who_am_i(connection: &Connection) -> (Answer, Option<Vec<u8>>) {
-    let identity = match &connection.identity {
-        Identity::Anonymous => String::new(),
-        Identity::User { dn, .. } => format!("dn:{}", connection.server.reads.latest().spelled(dn)),
-        Identity::Admin => {
-            let view = connection.server.reads.latest();
-            view.settings().admin_dn().map(|dn| format!("dn:{dn}")).unwrap_or_default()
-        }
+/// Refuses the controls of writes on any operation but Password Modify.
+pub fn refuse_controls(request: &ExtendedRequest<'_>, controls: &RequestControls) -> Result<(), Answer> {
+    let rare = controls.rare();
+    let misplaced = match request.name {
+        name if name == oid::PASSWORD_MODIFY.as_bytes() => None,
+        name if name == oid::START_TLS.as_bytes() && rare.proxied.is_some() => Some(control::PROXIED_AUTHORIZATION),
+        _ if rare.write.no_op => Some(control::NO_OP),
+        _ => rare.transaction.as_ref().map(|_| control::TRANSACTION),
     };
-    (Answer::success(), Some(identity.into_bytes()))
+    misplaced.map_or(Ok(()), |oid| Err(Answer::unavailable_critical_extension(oid)))
+}
+
+/// Answers a Cancel. The session has already ended the search, if it was running. Every other
+/// operation ends before the next request is read.
+fn cancel(connection: &mut Connection, id: i32, value: Option<&[u8]>) -> Result<Answer, Answer> {
+    let target =
+        decode_cancel(value.unwrap_or_default()).map_err(|error| Answer::protocol(format!("cancel: {error}")))?;
+    match connection.canceled.extract_if(.., |own| *own == target).count() {
+        0 if target == id => Err(Answer::cannot_cancel()),
+        0 => Err(Answer::no_such_operation()),
+        _ => Ok(Answer::success()),
+    }
 }
 
 /// Sets a password (RFC 3062 2): the user's own, or another's if the access rules allow it.
 async fn password_modify(
     connection: &mut Connection,
+    id: i32,
     value: Option<&[u8]>,
     controls: &RequestControls,
-) -> Result<Option<Vec<u8>>, Answer> {
+) -> Result<Answer, Answer> {
     connection.link.check_password(connection.server.insecure)?;
     let request =
         PasswordModifyRequest::decode(value).map_err(|error| Answer::protocol(format!("password modify: {error}")))?;
     connection.catch_up().await?;
     let view = connection.view(controls).await?;
     let target = target(connection, &view, request.user)?;
-    let name = target.to_string();
-    let account = view.bind_target(&name)?;
-    password::require_access(connection, &view, &name, account.as_ref())?;
+    let (name, added) = match password::earlier(connection, &view, &target.to_string(), controls) {
+        Earlier::Stored(name) => (name, None),
+        Earlier::Added(add) => (add.dn.clone(), Some(add)),
+    };
+    let account = view.bind_target(&name)?.filter(|_| added.is_none());
+    if added.is_none() {
+        password::require_access(connection, &view, &name, account.as_ref())?;
+    }
     if let Some(old) = request.old_password {
         password::check_length(old)?;
-        let verdict = login::try_password(connection, &name, account.as_ref(), old, PasswordEvent::Confirmed).await?;
+        let verdict =
+            login::try_password(connection, &name, account.as_ref(), Proof::Password(old), PasswordEvent::Confirmed)
+                .await?;
         if !verdict.admitted {
             return Err(Answer::wrong_old_password());
         }
@@ -88,18 +122,27 @@ async fn password_modify(
         let placeholder = b"{SSHA}placeholder".to_vec();
         modify::prepare(&view, &connection.identity, set_password(&target, placeholder))?;
     }
-    if let Some(account) = &account {
-        let new = Scheme::ClearText.hash(&clear, [0; 16]);
+    let new = Scheme::ClearText.hash(&clear, [0; 16]);
+    if let Some(add) = added {
+        password::judge_in_added(connection, &view, add, vec![new])?;
+    } else if let Some(account) = &account {
         password::judge_new(connection, &view, account, &[new], request.old_password.is_some(), generated.is_some())
             .await?;
     }
     let hashed = connection.passwords().hash(connection.server.password_scheme(), clear).await?;
-    if is_admin {
-        return set_admin_password(connection, hashed, generated).await;
-    }
-    let command = modify::prepare(&view, &connection.identity, set_password(&target, hashed))?;
-    replicate(connection, command).await?;
-    Ok(response(generated))
+    let command = match is_admin {
+        // That password is stored in the settings rather than in an entry.
+        true => configure::prepare(
+            &connection.identity,
+            Operation::SetAdmin(SetAdmin { dn: None, password: Some(hashed) }),
+        )?,
+        false => modify::prepare(&view, &connection.identity, set_password(&target, hashed))?,
+    };
+    let answer = write::submit(connection, id, command, controls).await;
+    let Some(generated) = generated.filter(|_| answer.code() == ResultCode::SUCCESS) else { return Ok(answer) };
+    let mut value = Vec::new();
+    write_password_modify_response(&mut value, Some(generated.as_bytes()));
+    Ok(answer.with_value(value))
 }
 
 /// Generates a password that meets the policy's minimum length.
@@ -118,26 +161,6 @@ fn set_password(target: &Dn, value: Vec<u8>) -> modify::ModifyRequest {
     }
 }
 
-/// Sets the administrator's password, which is stored in the settings rather than in an entry.
-async fn set_admin_password(
-    connection: &mut Connection,
-    hashed: Vec<u8>,
-    generated: Option<String>,
-) -> Result<Option<Vec<u8>>, Answer> {
-    use bindery_directory::command::{Operation, SetAdmin};
-    let change = Operation::SetAdmin(SetAdmin { dn: None, password: Some(hashed) });
-    let command = bindery_directory::op::configure::prepare(&connection.identity, change)?;
-    replicate(connection, command).await?;
-    Ok(response(generated))
-}
-
-fn response(generated: Option<String>) -> Option<Vec<u8>> {
-    let generated = generated?;
-    let mut value = Vec::new();
-    write_password_modify_response(&mut value, Some(generated.as_bytes()));
-    Some(value)
-}
-
 /// Returns the DN whose password is to be changed. `userIdentity` is a plain DN or an authzId of
 /// the form `dn:...` (RFC 3062 2.1). Some clients send an empty value to mean the bound user.
 fn target(connection: &Connection, view: &ReadView, user: Option<&[u8]>) -> Result<Dn, Answer> {
@@ -147,7 +170,7 @@ fn target(connection: &Connection, view: &ReadView, user: Option<&[u8]>) -> Resu
     }
     match &connection.identity {
         Identity::Anonymous => Err(Answer::unwilling("bind first, or name the user whose password it is")),
-        Identity::User { dn, .. } => Dn::parse(dn).map_err(Answer::invalid_dn),
+        Identity::User { dn, .. } | Identity::External { dn, .. } => Dn::parse(dn).map_err(Answer::invalid_dn),
         Identity::Admin => {
             view.settings().admin_dn().cloned().ok_or_else(|| Answer::unwilling("no administrator is set"))
         }

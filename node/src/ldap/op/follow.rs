@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use bindery_directory::history::{Mark, Position};
-use bindery_directory::{Deref, OpError, ReadView, Scope, SearchItem, SearchOutcome, Update};
+use bindery_directory::{Deref, Identity, OpError, ReadView, Scope, SearchItem, SearchOutcome, Update};
 use bindery_wire::control::Control;
 use bindery_wire::control::persistent_search::PersistentSearch;
 use bindery_wire::control::sync::{EntryState, SyncDone, SyncInfo, SyncState};
@@ -59,6 +59,8 @@ pub struct Follower {
     /// The log index up to which the client has everything.
     pub caught_up: u64,
     cookie_sent: Instant,
+    /// The identity of a search with proxied authorization.
+    acts_as: Option<Identity>,
 }
 
 impl Follower {
@@ -68,7 +70,7 @@ impl Follower {
         view: ReadView,
         follow: &Follow,
     ) -> Result<Box<Follower>, Answer> {
-        let history = view.history().ok_or_else(Answer::no_history)?;
+        let history = view.history().ok_or_else(Answer::refresh_required)?;
         if query.base.is_empty() && query.scope == Scope::Base {
             return Err(Answer::unwilling("the root DSE cannot be followed"));
         }
@@ -107,6 +109,7 @@ impl Follower {
             position,
             caught_up: 0,
             cookie_sent: Instant::now(),
+            acts_as: connection.is_proxy().then(|| connection.identity.clone()),
         }))
     }
 
@@ -119,7 +122,7 @@ impl Follower {
     }
 
     fn step(&mut self, connection: &mut Connection) -> Result<Slice, Answer> {
-        let (began, view) = (Instant::now(), self.view.clone().unwrap_or_else(|| connection.server.reads.latest()));
+        let (began, view) = (Instant::now(), self.view.clone().unwrap_or_else(|| connection.latest()));
         connection.require_active_now()?;
         let history = view.history().ok_or_else(Answer::refresh_required)?;
         match self.stage {
@@ -155,7 +158,7 @@ impl Follower {
     fn send_content(&mut self, connection: &mut Connection, view: &ReadView, began: Instant) -> Result<Halt, Answer> {
         let (message_id, is_sync, mut failure) = (self.query.message_id, self.query.for_replica, None);
         let mut write = |output: &mut Vec<u8>, item: &SearchItem<'_>| match item {
-            SearchItem::Entry { id, dn, attributes } if is_sync => match view.uuid_of(*id) {
+            SearchItem::Entry { id, dn, attributes, .. } if is_sync => match view.uuid_of(*id) {
                 Ok(entry_uuid) => notify::sync_entry(
                     output,
                     message_id,
@@ -278,9 +281,14 @@ impl Sliced for Follower {
     }
 
     fn slice(&mut self, connection: &mut Connection) -> Slice {
-        self.step(connection).unwrap_or_else(|answer| {
+        if let Some(other) = &self.acts_as {
+            connection.act_as(other.clone());
+        }
+        let slice = self.step(connection).unwrap_or_else(|answer| {
             self.fail(connection, &answer);
             Slice::Done
-        })
+        });
+        connection.act_as_itself();
+        slice
     }
 }

@@ -3,10 +3,15 @@
 use bindery_directory::command::{BindVerdict, PasswordEvent};
 use bindery_directory::{BindTarget, DirectoryError, Identity, ReadView};
 use bindery_model::dn::Dn;
+use bindery_model::password;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::rehash;
 use crate::ldap::connection::Connection;
+use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
+use crate::ldap::server::Server;
+use crate::limits;
 use crate::password::throttle::{Account, source_of};
 use crate::password::{Attempt, LastLogin};
 
@@ -33,13 +38,68 @@ impl Decoy {
     }
 }
 
+/// What a client has presented.
+#[derive(Clone, Copy)]
+pub(super) enum Proof<'a> {
+    Password(&'a [u8]),
+    /// It has shown that it knows the password behind this stored value, or has failed to.
+    Knows(Option<&'a [u8]>),
+}
+
+/// Binds the connection as `name`, if the proof and the password policy allow it.
+pub(super) async fn log_in(
+    connection: &mut Connection,
+    name: &str,
+    proof: Proof<'_>,
+    controls: &RequestControls,
+) -> Result<Answer, Answer> {
+    if matches!(proof, Proof::Password(password) if password.len() > limits::PASSWORD_BYTES) {
+        return Err(Answer::invalid_credentials());
+    }
+    let (target, rehashes) = {
+        let view = connection.view(controls).await?;
+        (view.bind_target(name)?, view.settings().in_force().rehashes)
+    };
+    let verdict = try_password(connection, name, target.as_ref(), proof, PasswordEvent::Login).await?;
+    if let (Some(target), Proof::Password(password)) = (target.as_ref().filter(|_| rehashes && verdict.admitted), proof)
+    {
+        rehash::start(connection, target, password);
+    }
+    let latest = || connection.server.reads.latest();
+    // A refusal must look the same whether or not the name exists.
+    let governed = controls.password_policy
+        && (target.as_ref().and_then(|target| target.account.as_ref()?.policy_id).is_some()
+            || (!verdict.admitted && latest().password_policy(None).is_ok_and(|policy| policy.is_some())));
+    let answer = Answer::bound(&verdict, || latest().settings().in_force().reveals_lockout).governed(governed);
+    connection.identity = target.filter(|_| verdict.admitted).map_or(Identity::Anonymous, |target| target.identity);
+    connection.must_change = verdict.must_change;
+    Ok(answer)
+}
+
+/// Decides a proof that needs no hash, or that another server may verify.
+async fn decide_elsewhere(server: &Server, stored: &[Vec<u8>], proof: Proof<'_>) -> Option<bool> {
+    let clear = match proof {
+        Proof::Knows(value) => return Some(stored.iter().any(|own| Some(&own[..]) == value)),
+        Proof::Password(clear) => clear,
+    };
+    let mut is_right = server.passwords.verify(stored, clear).await.ok();
+    for (name, remote) in
+        stored.iter().filter_map(|value| password::remote_name(value).zip(server.pass_through.as_ref()))
+    {
+        if is_right != Some(true) {
+            is_right = remote.verify(name, clear).await;
+        }
+    }
+    is_right
+}
+
 /// Verifies a password against `target`, the account that `name` resolved to. Applies the throttle
 /// and the password policy. `right` is the event to record if the password is correct.
 pub(super) async fn try_password(
     connection: &mut Connection,
     name: &str,
     target: Option<&BindTarget>,
-    clear: &[u8],
+    proof: Proof<'_>,
     right: PasswordEvent,
 ) -> Result<BindVerdict, Answer> {
     let last = std::mem::replace(&mut connection.last_login, LastLogin::Failed);
@@ -65,7 +125,18 @@ pub(super) async fn try_password(
     let from = connection.link.peer.map(|peer| peer.ip());
     let attempt = Attempt { account: tried, source: from.map_or(0, source_of), last };
     let throttles = || server.reads.latest().settings().in_force().throttles_guessing;
-    let is_right = server.passwords.verify_login(attempt, stored, clear, is_open, &throttles).await?;
+    let is_remote =
+        || server.pass_through.is_some() && stored.iter().any(|value| password::remote_name(value).is_some());
+    let is_right = match proof {
+        Proof::Password(clear) if !is_open || !is_remote() => {
+            server.passwords.verify_login(attempt, stored, clear, is_open, &throttles).await?
+        }
+        _ => {
+            let decide = async { Some(is_open && decide_elsewhere(server, stored, proof).await?) };
+            let unknown = || Answer::unavailable("the server that verifies this password does not answer");
+            Box::pin(server.passwords.pace_login(attempt, &throttles, decide)).await?.ok_or_else(unknown)?
+        }
+    };
     if is_right || throttles() {
         server.passwords.throttle().pace(tried, name, from, is_right).await?;
     }

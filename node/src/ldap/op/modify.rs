@@ -17,7 +17,7 @@ pub async fn modify(
     controls: &RequestControls,
 ) -> Result<Command, Answer> {
     require_here(connection, request.dn, controls)?;
-    let view = &connection.server.reads.latest();
+    let view = &connection.latest();
     check_values(request.changes.iter().map(|change| change.modification.values.len()))?;
     let mut changes = Vec::with_capacity(request.changes.len());
     for change in request.changes.iter() {
@@ -40,8 +40,8 @@ pub async fn modify(
             view,
             request.changes.iter().map(|(_, name, values)| (name.as_str(), values.as_slice())),
         )?;
-        modify::prepare(view, &connection.identity, request.clone())?;
-        password::judge_steps(connection, view, &mut request).await?;
+        modify::prepare_with(view, &connection.identity, request.clone(), controls.leniency())?;
+        password::judge_modify(connection, view, &mut request, controls).await?;
         let is_admin = admin_entry::is_named(view, &request.dn);
         for (_, description, values) in request.changes.iter_mut().filter(|(kind, ..)| *kind != ChangeKind::Delete) {
             if is_admin && password::is_password(view, description) {
@@ -50,8 +50,8 @@ pub async fn modify(
             password::hash_clear_values(connection, view, description, values).await?;
         }
         if is_admin {
-            return admin_entry::prepare_modify(view, &connection.identity, request, controls.assertion.is_some());
+            return admin_entry::prepare_modify(view, &connection.identity, request, controls);
         }
     }
-    Ok(modify::prepare(view, &connection.identity, request)?)
+    Ok(modify::prepare_with(view, &connection.identity, request, controls.leniency())?)
 }

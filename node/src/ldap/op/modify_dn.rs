@@ -18,7 +18,7 @@ pub fn modify_dn(
     for dn in std::iter::once(request.dn).chain(request.new_superior) {
         require_here(connection, dn, controls)?;
     }
-    Ok(modify_dn::prepare(&connection.server.reads.latest(), &connection.identity, convert(request)?)?)
+    Ok(modify_dn::prepare(&connection.latest(), &connection.identity, convert(request)?)?)
 }
 
 fn convert(request: &ModifyDnRequest<'_>) -> Result<modify_dn::ModifyDnRequest, Answer> {

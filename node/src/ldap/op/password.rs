@@ -1,6 +1,6 @@
 //! Checks and hashes new passwords (draft-behera-ldap-password-policy 8.2).
 
-use bindery_directory::command::{ChangeKind, PasswordEvent};
+use bindery_directory::command::{Add, ChangeKind, PasswordEvent};
 use bindery_directory::op::{account, add, modify};
 use bindery_directory::password_policy::{Account, PasswordPolicy, PasswordRefusal, QualityCheck};
 use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, OpErrorKind, ReadView, Screen};
@@ -9,10 +9,12 @@ use bindery_model::password;
 use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::Request;
 
-use super::login::try_password;
+use super::login::{Proof, try_password};
 use super::request::description_text;
 use crate::ldap::connection::Connection;
+use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
+use crate::ldap::transaction::Earlier;
 use crate::limits;
 
 /// Returns whether the request is allowed while the client must change its password (section
@@ -74,6 +76,58 @@ pub(super) fn judge_added(connection: &Connection, view: &ReadView, request: &ad
     })
 }
 
+/// Finds the entry that an update means by `dn`. In a transaction, the checks of a password must
+/// not take it for the entry that has this name now.
+pub(super) fn earlier(connection: &Connection, view: &ReadView, dn: &str, controls: &RequestControls) -> Earlier {
+    match connection.transaction.as_ref().filter(|_| controls.rare().transaction.is_some()) {
+        Some(transaction) => transaction.earlier(dn, view.schema()),
+        None => Earlier::Stored(dn.to_owned()),
+    }
+}
+
+/// Checks the `new` passwords of an entry that the same transaction adds.
+pub(super) fn judge_in_added(
+    connection: &Connection,
+    view: &ReadView,
+    add: Add,
+    new: Vec<Vec<u8>>,
+) -> Result<(), Answer> {
+    let others = add.attributes.into_iter().filter(|own| !is_password(view, &own.description));
+    let attributes =
+        others.map(|own| (own.description, own.values)).chain([("userPassword".to_owned(), new)]).collect();
+    judge_added(connection, view, &add::AddRequest { dn: add.dn, attributes })
+}
+
+/// Checks the password changes in a modify request, wherever its entry comes from.
+pub(super) async fn judge_modify(
+    connection: &mut Connection,
+    view: &ReadView,
+    request: &mut modify::ModifyRequest,
+    controls: &RequestControls,
+) -> Result<(), Answer> {
+    let add = match earlier(connection, view, &request.dn, controls) {
+        Earlier::Added(add) => add,
+        Earlier::Stored(dn) => {
+            let given = std::mem::replace(&mut request.dn, dn);
+            let judged = judge_steps(connection, view, request).await;
+            request.dn = given;
+            return judged;
+        }
+    };
+    let mut new = Vec::new();
+    for (kind, _, values) in request.changes.iter().filter(|(_, name, _)| is_password(view, name)) {
+        match kind {
+            // It would match no hash, and must not enter the log.
+            ChangeKind::Delete if values.iter().any(|value| password::is_clear(value)) => {
+                return Err(Answer::unwilling("this transaction adds the entry: replace its password instead"));
+            }
+            ChangeKind::Delete => {}
+            _ => new.extend(values.iter().cloned()),
+        }
+    }
+    judge_in_added(connection, view, add, new)
+}
+
 /// Checks new passwords against the content rules of a policy. `values` reads an attribute of the
 /// account `dn`.
 fn check_content(
@@ -129,7 +183,7 @@ pub(super) fn require_access(
             view.require_known(name, asker)?;
             view.may_set_password(asker, *id)?
         }
-        (_, Some(Identity::Admin | Identity::Anonymous) | None) => {
+        _ => {
             view.require_known(name, asker)?;
             false
         }
@@ -139,7 +193,7 @@ pub(super) fn require_access(
 
 /// Checks the password changes in a modify request. Replaces each cleartext password to be deleted
 /// with the stored values that it matches, because a client cannot reproduce a salted hash.
-pub(super) async fn judge_steps(
+async fn judge_steps(
     connection: &mut Connection,
     view: &ReadView,
     request: &mut modify::ModifyRequest,
@@ -191,7 +245,9 @@ async fn stored_old(
 ) -> Result<Vec<Vec<u8>>, Answer> {
     let missing = || OpError::new(OpErrorKind::NoSuchAttribute, "the entry does not have this password");
     if connection.identity != Identity::Admin
-        && !try_password(connection, name, Some(target), clear, PasswordEvent::Confirmed).await?.admitted
+        && !try_password(connection, name, Some(target), Proof::Password(clear), PasswordEvent::Confirmed)
+            .await?
+            .admitted
     {
         return Err(if target.account.is_some() { Answer::wrong_old_password() } else { missing().into() });
     }
@@ -220,6 +276,11 @@ pub(super) async fn judge_new(
     }
     let Identity::User { id, dn } = &target.identity else { return Ok(()) };
     let by_owner = matches!(&connection.identity, Identity::User { id: own, .. } if own == id);
+    if by_owner && new.iter().any(|own| password::remote_name(own).is_some()) {
+        // The owner could then guess at the password of any account on the other server, also
+        // if one is configured only later.
+        return Err(Answer::insufficient_access("only an administrator can let another server verify your password"));
+    }
     if !by_owner && view.manages_password(&connection.identity, *id)? {
         return Ok(());
     }

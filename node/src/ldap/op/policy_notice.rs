@@ -25,7 +25,7 @@ pub(super) fn subject(command: &Command) -> Option<String> {
 /// Reports success with the warnings about the policy `dn`. Logs them too, because most clients
 /// show the message only after a failure.
 pub(super) fn success(connection: &Connection, dn: &str) -> Answer {
-    let view = connection.server.reads.latest();
+    let view = connection.latest();
     let checker = view.locate(dn, &Identity::Admin).ok().and_then(|id| view.password_checker(id).ok());
     let warning = checker.unwrap_or_default().warnings.join("; ");
     if !warning.is_empty() {

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use bindery_directory::{
-    Check, Deref, Flow, OpError, PlanMemo, ReadView, Scope, SearchItem, SearchOutcome, SearchRequest,
+    Check, Deref, Dereference, Extras, Flow, OpError, PlanMemo, ReadView, Scope, SearchItem, SearchOutcome,
+    SearchRequest, Sorter,
 };
 use bindery_model::filter::Filter;
 use bindery_wire::{entry, response};
@@ -73,6 +74,10 @@ pub struct Query {
     pub(super) size_left: Option<u64>,
     pub(super) resume_after: Option<u64>,
     pub(super) memo: PlanMemo,
+    pub(super) matched_values: Option<Box<Filter>>,
+    pub(super) dereference: Vec<Dereference>,
+    /// Set if the search is sorted. It then replaces `resume_after`.
+    pub(super) sorter: Option<Box<Sorter>>,
     /// The size of the largest entry that the next slice may send.
     pub(super) large_bytes: usize,
     pub(super) deadline: Option<Instant>,
@@ -110,6 +115,7 @@ impl Query {
             large_bytes: self.large_bytes as u64,
             for_replica: self.for_replica,
             memo: Some(&self.memo),
+            extras: Extras { matched_values: self.matched_values.as_deref(), dereference: &self.dereference },
         }
     }
 
@@ -122,6 +128,7 @@ impl Query {
         page_size: Option<u32>,
         mut write: impl FnMut(&mut Vec<u8>, &SearchRequest<'_>, &SearchItem<'_>),
     ) -> Result<SearchOutcome, OpError> {
+        let mut sorter = self.sorter.take();
         let selection = self.selection();
         let request = SearchRequest { page_size, ..self.request(&selection) };
         // Each slice reads the indexes again. Run for at least as long as that took, or the search
@@ -151,7 +158,11 @@ impl Query {
             sent += u64::from(matches!(item, SearchItem::Entry { .. }));
             if output.len() >= full { Flow::Pause } else { Flow::Continue }
         };
-        let summary = view.search(&request, &connection.identity, &mut check, &mut sink);
+        let summary = match &mut sorter {
+            Some(sorter) => sorter.search(view, &request, &connection.identity, &mut check, &mut sink),
+            None => view.search(&request, &connection.identity, &mut check, &mut sink),
+        };
+        self.sorter = sorter;
         self.count(sent);
         let summary = summary?;
         self.cost.candidates += summary.candidates;

@@ -2,7 +2,7 @@
 
 use bindery_directory::op::account::prepare_rehash;
 use bindery_directory::{BindTarget, Identity};
-use bindery_model::password;
+use bindery_model::password::{self, Scheme};
 
 use crate::ldap::connection::Connection;
 use crate::ldap::respond::Answer;
@@ -12,8 +12,14 @@ use crate::ldap::server::Server;
 /// quorum. If the node is busy or the write fails, a later login tries again.
 pub(super) fn start(connection: &Connection, target: &BindTarget, clear: &[u8]) {
     let Identity::User { id, .. } = target.identity else { return };
-    let outdated: Vec<_> = target.passwords.iter().filter(|value| password::is_outdated(value)).cloned().collect();
-    if outdated.is_empty() || !connection.server.password_scheme().is_slow() {
+    let scheme = connection.server.password_scheme();
+    // SCRAM works with no other hash, however strong.
+    let lacks_scram = |value: &[u8]| {
+        scheme == Scheme::ScramSha256 && password::scram_secret(value).is_none() && password::defect(value).is_none()
+    };
+    let outdated = target.passwords.iter().filter(|value| password::is_outdated(value) || lacks_scram(value));
+    let outdated: Vec<_> = outdated.cloned().collect();
+    if outdated.is_empty() || !scheme.is_slow() {
         return;
     }
     let Some(place) = connection.server.accounts.rehash_place() else { return };

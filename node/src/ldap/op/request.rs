@@ -27,7 +27,7 @@ pub fn require_here(connection: &Connection, dn: &[u8], controls: &RequestContro
     if controls.manage_dsa_it {
         return Ok(());
     }
-    match connection.server.reads.latest().referral(&dn_text(dn)?, &connection.identity)? {
+    match connection.latest().referral(&dn_text(dn)?, &connection.identity)? {
         None => Ok(()),
         Some(uris) => Err(Answer::referral(uris)),
     }

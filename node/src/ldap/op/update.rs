@@ -31,7 +31,7 @@ impl Update<'_> {
             connection.catch_up().await?;
             return self.attempt(connection, controls).await;
         }
-        let seen = connection.server.reads.latest().applied_index();
+        let seen = connection.latest().applied_index();
         let refusal = match self.attempt(connection, controls).await {
             Ok(command) => return Ok(command),
             Err(refusal) => refusal,
@@ -46,7 +46,7 @@ impl Update<'_> {
 
     fn changes_password(self, connection: &Connection) -> bool {
         let Update::Modify(request) = self else { return false };
-        let view = connection.server.reads.latest();
+        let view = connection.latest();
         request
             .changes
             .iter()

@@ -1,32 +1,105 @@
 //! The last step of every write operation: replicates the command and returns the outcome.
 
-use bindery_directory::command::Command;
+use bindery_directory::command::{Command, Operation, ReadEntry, WriteControls};
+use bindery_directory::{PROTOCOL_LEVEL, ReadView};
+use bindery_model::entry_codec::put_partial_attribute;
+use bindery_wire::ResultCode;
+use bindery_wire::control::read_entry;
+use bindery_wire::oid::control;
 
 use super::policy_notice;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
-use crate::replica::write::Written;
 
-/// Replicates a prepared command and remembers its index for this connection's later reads.
-pub async fn replicate(connection: &mut Connection, command: Command) -> Result<Written, Answer> {
-    connection.require_active_now()?;
-    let command = Command { client: connection.link.address(), ..command };
-    let written = connection.server.writes.write(command).await?;
-    connection.wrote(written.index);
-    if written.done.repair != 0 {
-        let index = connection.server.reads.wait_for_repair(written.done.repair).await;
-        connection.wrote(index);
-    }
-    Ok(written)
+/// Adds what apply must know about the client.
+pub(super) fn sign(connection: &mut Connection, command: Command) -> Result<Command, Answer> {
+    let view = connection.server.reads.latest();
+    connection.require_active(&view)?;
+    let (peer, session) = (connection.peer(&view).map(Box::new), connection.session.clone());
+    Ok(Command { client: connection.link.address(), peer, session, ..command })
 }
 
-/// Replicates a command with the request's assertion, if any, and returns the LDAP result.
-pub async fn answer_write(connection: &mut Connection, command: Command, controls: &RequestControls) -> Answer {
-    let command = command.asserting(controls.assertion.as_ref());
-    let policy = policy_notice::subject(&command);
-    match replicate(connection, command).await {
-        Ok(_) => policy.map_or_else(Answer::success, |dn| policy_notice::success(connection, &dn)),
-        Err(answer) => answer,
+/// Waits until the references are updated after the write at log `index`, and makes this
+/// connection's later reads see both.
+pub(super) async fn settle(connection: &mut Connection, index: u64, repair: u64) {
+    connection.wrote(index);
+    if repair != 0 {
+        let index = connection.server.reads.wait_for_repair(repair).await;
+        connection.wrote(index);
     }
+}
+
+/// Performs the prepared command of the message `id`, or adds it to the open transaction.
+pub async fn submit(connection: &mut Connection, id: i32, command: Command, controls: &RequestControls) -> Answer {
+    perform(connection, id, command, controls).await.unwrap_or_else(|refusal| refusal)
+}
+
+async fn perform(
+    connection: &mut Connection,
+    id: i32,
+    command: Command,
+    controls: &RequestControls,
+) -> Result<Answer, Answer> {
+    let rare = controls.rare();
+    let mut command = sign(connection, command.asserting(rare.assertion.as_ref()))?;
+    if rare.write != WriteControls::default() {
+        (command.level, command.controls) = (PROTOCOL_LEVEL, Some(Box::new(rare.write.clone())));
+    }
+    if matches!(command.operation, Some(Operation::SetAdmin(_))) && (rare.write.no_op || rare.transaction.is_some()) {
+        return Err(Answer::unwilling("change the administrator's password in a request without these controls"));
+    }
+    if let Some(identifier) = &rare.transaction {
+        let open = connection.transaction.as_mut().filter(|open| open.identifier == *identifier);
+        let open = open.ok_or_else(|| Answer::unwilling("there is no such transaction on this connection"))?;
+        if rare.write.no_op {
+            return Err(Answer::unwilling("the no-op control does not work in a transaction: abort it instead"));
+        }
+        return open.push(id, command).map(|()| Answer::success());
+    }
+    let policy = policy_notice::subject(&command);
+    // The assertion and the copy are about the entry as the first step finds it.
+    let rest = rare.tree_delete.then(|| Command { assertion: None, controls: None, ..command.clone() });
+    let written = connection.server.writes.write(command).await?;
+    settle(connection, written.index, written.done.repair).await;
+    let mut has_more = written.done.more && !rare.write.no_op;
+    while let Some(step) = rest.as_ref().filter(|_| has_more) {
+        let step = sign(connection, step.clone())?;
+        let written = connection.server.writes.write(step).await;
+        let written =
+            written.map_err(|error| Answer::from(error).advising("a part of the subtree has been deleted"))?;
+        settle(connection, written.index, written.done.repair).await;
+        has_more = written.done.more;
+    }
+    let answer = match policy {
+        _ if rare.write.no_op => Answer::no_operation(),
+        Some(dn) => policy_notice::success(connection, &dn),
+        None => Answer::success(),
+    };
+    let copies = written.done.reads.iter().map(|read| read_control(&connection.latest(), read));
+    Ok(copies.fold(answer, |answer, (oid, value)| answer.with_control(oid, value)))
+}
+
+/// Makes the open transaction fail if the message `id` was meant for it, and has been refused.
+pub fn note_outcome(connection: &mut Connection, id: i32, controls: &RequestControls, answer: &Answer) {
+    if let Some(open) = &mut connection.transaction
+        && controls.rare().transaction.as_ref() == Some(&open.identifier)
+        && answer.code() != ResultCode::SUCCESS
+    {
+        open.fail(Some(id), answer);
+    }
+}
+
+/// Returns the OID and the value of a pre-read or post-read response.
+pub(super) fn read_control(view: &ReadView, read: &ReadEntry) -> (&'static str, Vec<u8>) {
+    let mut attributes = Vec::new();
+    for own in &read.attributes {
+        let attribute = view.schema().attribute(own.description.split(';').next().unwrap_or_default());
+        let spelled: Vec<_> = own.values.iter().map(|value| view.respelled(attribute?, value)).collect();
+        let values = own.values.iter().zip(&spelled).map(|(value, spelled)| &spelled.as_ref().unwrap_or(value)[..]);
+        put_partial_attribute(&own.description, &values.collect::<Vec<_>>(), &mut attributes);
+    }
+    let mut value = Vec::new();
+    read_entry::write_response_encoded(&mut value, view.spelled(&read.dn).as_bytes(), &[&attributes]);
+    (if read.is_after { control::POST_READ } else { control::PRE_READ }, value)
 }

@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 
 use super::connection::Connection;
-use super::dispatch::{self, Step};
+use super::dispatch::{self, Interruption, Step};
 use super::large::{LargePermit, RECEIVED_COPIES};
 use super::link::Link;
 use super::op::follow::Follower;
@@ -89,7 +89,7 @@ impl Session {
         loop {
             match self.serve_received().await {
                 Ok(Next::Read) => {}
-                Ok(Next::Handshake) => match self.start_tls().await {
+                Ok(Next::Handshake) => match Box::pin(self.start_tls()).await {
                     Some(session) => self = session,
                     None => return,
                 },
@@ -129,8 +129,10 @@ impl Session {
         let Session { stream, mut connection, .. } = self;
         let (Transport::Tcp(stream), Some(tls)) = (stream, &connection.server.tls) else { return None };
         match tls.accept(stream).await {
-            Ok(stream) => {
-                connection.link.tls = true;
+            Ok((stream, channel)) => {
+                connection.link.tls = Some(Box::new(channel));
+                // A login must not begin outside TLS and end inside.
+                connection.scram = None;
                 Some(Session::over(Transport::Tls(Box::new(stream)), connection))
             }
             Err(error) => {
@@ -145,7 +147,7 @@ impl Session {
         if self.connection.server.tls.is_none() || matches!(self.stream, Transport::Unix(_)) {
             return Err(Answer::protocol("TLS is not set up here"));
         }
-        if self.connection.link.tls {
+        if self.connection.link.tls.is_some() {
             return Err(Answer::out_of_order("this connection is under TLS already"));
         }
         if !self.followers.is_empty() {
@@ -187,11 +189,10 @@ impl Session {
             let buffer = std::mem::take(&mut self.input);
             let (begin, end) = (self.start, self.start + length);
             self.connection.server.lane.count();
-            // A bind ends them too, because they must not continue with other rights.
             let message = &buffer[begin..end];
-            self.followers.retain_mut(|own| {
-                !dispatch::ends_operation(message, own.query().message_id) && !dispatch::is_bind(message)
-            });
+            if !self.followers.is_empty() {
+                self.interrupt_followers(message);
+            }
             let step = dispatch::serve(&mut self.connection, message).await;
             self.start = end;
             self.input = buffer;
@@ -222,6 +223,7 @@ impl Session {
                     }
                 }
             }
+            self.connection.end_request();
             if self.connection.output.len() >= self.flush_threshold() {
                 self.flush().await?;
                 // Do not charge the wait for the client to the next request.
@@ -238,6 +240,21 @@ impl Session {
         }
         self.flush().await?;
         Ok(Next::Read)
+    }
+
+    /// Ends the followers that `message` abandons or cancels. A bind ends them all, because they
+    /// must not continue with other rights.
+    fn interrupt_followers(&mut self, message: &[u8]) {
+        let Some(interruption) = dispatch::interruption(message) else { return };
+        self.followers.retain_mut(|follower| match interruption {
+            Interruption::Abandon(id) | Interruption::Cancel(id) if id != follower.query().message_id => true,
+            Interruption::Cancel(id) => {
+                follower.fail(&mut self.connection, &Answer::canceled());
+                self.connection.canceled.push(id);
+                false
+            }
+            _ => false,
+        });
     }
 
     /// Returns whether there are followers that may run. They pause while a large request arrives.

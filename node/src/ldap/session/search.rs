@@ -2,20 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use bindery_wire::frame;
+use bindery_wire::{ResponseTag, frame};
 use futures_util::FutureExt;
 use tokio::io::AsyncReadExt;
 
 use super::{End, LOOKAHEAD_BYTES, Session, large_message_time};
-use crate::ldap::dispatch;
+use crate::ldap::dispatch::{self, Interruption};
 use crate::ldap::large::SENT_COPIES;
 use crate::ldap::op::query::{Slice, Sliced};
-use crate::ldap::respond::Answer;
+use crate::ldap::respond::{self, Answer};
 use crate::limits;
 
 impl Session {
     /// Runs a search. Requests that arrive in the meantime are served afterwards, but an Abandon
-    /// of this search, an Unbind or the end of the connection stops it.
+    /// or a Cancel of this search, an Unbind or the end of the connection stops it.
     pub(super) async fn run_search(&mut self, search: &mut impl Sliced) -> Result<Slice, End> {
         let slice = search.slice(&mut self.connection);
         if self.connection.turn.take().is_none() && matches!(slice, Slice::Done | Slice::Waiting) {
@@ -49,8 +49,19 @@ impl Session {
                 Slice::More => {
                     let turn = search.wait(server.lane.turn(self.connection.client(), pause)).await;
                     let open = self.read_ahead();
-                    if open.is_err() || self.abandoned(search.query().message_id, &mut scanned) {
-                        search.query().account(&mut self.connection, &Answer::abandoned());
+                    let id = search.query().message_id;
+                    let interruption = self.interruption(id, &mut scanned);
+                    if open.is_err() || interruption.is_some() {
+                        if interruption == Some(Interruption::Cancel(id)) {
+                            respond::result(
+                                &mut self.connection.output,
+                                id,
+                                ResponseTag::SearchDone,
+                                &Answer::canceled(),
+                            );
+                            self.connection.canceled.push(id);
+                        }
+                        search.query().account(&mut self.connection, &Answer::canceled());
                         return open.map(|()| Slice::Done);
                     }
                     self.connection.turn = Some(turn);
@@ -85,16 +96,17 @@ impl Session {
         }
     }
 
-    /// Returns whether a complete request at or after `scanned` abandons the operation (RFC 4511
-    /// 4.11) or unbinds. Advances `scanned`.
-    fn abandoned(&self, message_id: i32, scanned: &mut usize) -> bool {
+    /// Returns the first complete request at or after `scanned` that ends the search (RFC 4511
+    /// 4.11, RFC 3909). Advances `scanned`.
+    fn interruption(&self, message_id: i32, scanned: &mut usize) -> Option<Interruption> {
+        let endings = [Interruption::Abandon(message_id), Interruption::Cancel(message_id), Interruption::Unbind];
         while let Ok(Some(length)) = frame::next_message(&self.input[*scanned..], self.connection.message_bytes_max()) {
             let message = &self.input[*scanned..*scanned + length];
             *scanned += length;
-            if dispatch::ends_operation(message, message_id) {
-                return true;
+            if let Some(ending) = dispatch::interruption(message).filter(|own| endings.contains(own)) {
+                return Some(ending);
             }
         }
-        false
+        None
     }
 }

@@ -25,6 +25,10 @@ pub struct Line<'a> {
     pub connection: u64,
     pub peer: Option<SocketAddr>,
     pub who: &'a Identity,
+    /// The client itself, if it acts as `who`.
+    pub proxy: Option<&'a Identity>,
+    /// The end user's session, if the client has described one.
+    pub session: &'a str,
     pub operation: Operation,
     /// From [`describe`] or [`describe_search`].
     pub what: String,
@@ -36,17 +40,15 @@ pub struct Line<'a> {
 
 impl Line<'_> {
     pub fn write(self) {
-        let who = match self.who {
-            Identity::Anonymous => "anonymous",
-            Identity::Admin => "administrator",
-            Identity::User { dn, .. } => dn.as_str(),
-        };
+        let who = name(self.who);
         let what = cut(self.what, DETAIL_BYTES_MAX);
         tracing::info!(
             target: "bindery::access",
             connection = self.connection,
             peer = self.peer.map(tracing::field::display),
             who,
+            proxy = self.proxy.map(name),
+            session = Some(self.session).filter(|session| !session.is_empty()),
             result = %self.result,
             us = self.took.as_micros() as u64,
             entries = self.cost.map(|cost| cost.entries),
@@ -55,6 +57,10 @@ impl Line<'_> {
             self.operation.name()
         );
     }
+}
+
+fn name(identity: &Identity) -> &str {
+    identity.dn().unwrap_or(if *identity == Identity::Admin { "administrator" } else { "anonymous" })
 }
 
 /// Describes a request. Use [`describe_search`] for a search whose filter has been parsed.

@@ -85,6 +85,20 @@ pub fn decode_response(value: &[u8]) -> Result<List<'_, DerefResult<'_>>, Decode
     whole(value, "derefResponse", |reader| List::decode(reader.sequence("derefResponse")?, usize::MAX, "derefResponse"))
 }
 
+/// Appends the value of a response from the attribute, the DN and the encoded attributes of each
+/// target.
+pub fn write_response_encoded<'a>(out: &mut Vec<u8>, results: impl Iterator<Item = [&'a [u8]; 3]>) {
+    write::put_constructed(out, SEQUENCE, |out| {
+        for [attribute, target_dn, attributes] in results {
+            write::put_constructed(out, SEQUENCE, |out| {
+                write::put_octets(out, attribute);
+                write::put_octets(out, target_dn);
+                write::put_optional(out, ATTRIBUTE_VALUES, Some(attributes).filter(|own| !own.is_empty()));
+            });
+        }
+    });
+}
+
 /// Appends the value of a response.
 pub fn write_response(out: &mut Vec<u8>, results: List<'_, DerefResult<'_>>) {
     results.write(out, SEQUENCE);

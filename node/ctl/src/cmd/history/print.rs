@@ -56,9 +56,12 @@ fn time(time_us: u64) -> String {
 fn write_text(change: &RecordedChange, out: &mut impl Write) -> io::Result<()> {
     let mut line = |text: &str| writeln!(out, "{}", escaped(text));
     line(format!("{}  change {}  {} {}", time(change.time_us), change.index, change.kind, change.dn).trim_end())?;
-    let origin = [("by", &change.by), ("from", &change.client), ("on", &change.node)];
+    let origin = [("by", &change.by), ("through", &change.proxy), ("from", &change.client), ("on", &change.node)];
     let known = origin.iter().filter(|(_, value)| !value.is_empty());
     line(&known.map(|(label, value)| format!("  {label} {value}")).collect::<Vec<_>>().concat())?;
+    if !change.session.is_empty() {
+        line(&format!("  session {}", change.session))?;
+    }
     if let Some(index) = change.caused_by {
         line(&format!("  follows from change {index}"))?;
     } else if change.cause == "login" {
@@ -103,6 +106,8 @@ fn to_json(change: &RecordedChange) -> Value {
         "cause": change.cause,
         "caused_by": change.caused_by,
         "by": change.by,
+        "proxy": change.proxy,
+        "session": change.session,
         "client": change.client,
         "node": change.node,
         "dn": change.dn,

@@ -136,8 +136,10 @@ pub(crate) fn unlock(batch: &mut Batch, context: &Context, unlock: AccountUnlock
     require_entry(batch, unlock.id)?;
     let mut state = AccountState::of(&stored::load(&batch.txn, unlock.id)?.entry, &batch.config.schema);
     let account = password_policy::account(&batch.txn, &batch.config, unlock.id)?;
-    if account.is_some_and(|account| account.policy.is_idle(&state, context.time_us as i64)) {
-        state.last_success_us = None;
+    let now_us = context.time_us as i64;
+    if let Some(account) = account.filter(|account| account.policy.is_idle(&state, now_us)) {
+        // The idle time must start again, and only a login can mark that.
+        state.last_success_us = Some(now_us).filter(|_| account.policy.idles_from_creation);
     }
     state.unlock();
     state.disabled = false;

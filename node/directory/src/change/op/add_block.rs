@@ -1,23 +1,27 @@
 //! Adds a block of up to 1,000 entries atomically. A single add is a block of one.
 
-use crate::access::{self, Identity, Rights, Subject};
+use crate::access::{self, Identity, Rights, Subject, Table};
 use crate::change::batch::Batch;
 use crate::change::context::Context;
 use crate::change::new_entry::{Origin, Spelled, checked, given, naming_context, stored_rdn};
 use crate::change::operational::{Maker, Operational};
 use crate::change::password;
 use crate::change::recording::Changed;
+use crate::change::relax;
 use crate::change::unique::{Claims, Judged};
-use crate::command::{Add, AddBlock, Command, Done, ENTRIES_MAX, ExistingMode, Operation};
+use crate::command::{Add, AddBlock, Command, Done, ENTRIES_MAX, ExistingMode, Operation, PROTOCOL_LEVEL};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::pace::yield_cpu_at;
+use crate::settings::Configuration;
+use crate::tree::description::attribute_type;
 use crate::tree::dit;
 use crate::tree::name::Name;
 use crate::tree::naming_context::suffix_rdn_key;
 use crate::tree::stored::{self, Encoded, Loaded};
 use crate::tree::tables::{self, DN, PARENT, ParentRecord, ROOT_ID};
 use bindery_model::dn::NormDn;
-use bindery_model::entry::Entry;
+use bindery_model::entry::{Attribute, Entry};
+use bindery_model::schema::Schema;
 use std::collections::BTreeMap;
 
 /// The number of entries to check or write before yielding the CPU, about half a millisecond of
@@ -56,6 +60,17 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, block: AddBlock) -> Re
         })?;
     }
     plan.write(batch).map_err(Stop::Failed)
+}
+
+/// Refuses an entry with a value that the requester may not add, like slapd's `add_content_acl`.
+pub(super) fn require_content(rights: &Table, entry: &Entry, schema: &Schema) -> Result<(), OpError> {
+    for Attribute { description, values } in &entry.attributes {
+        let attribute = attribute_type(description, schema)?;
+        if !attribute.no_user_modification && !rights.allows(Rights::ADD, description, values, schema) {
+            return Err(access::no_access(&format!("add an entry with {}", attribute.name())));
+        }
+    }
+    Ok(())
 }
 
 struct Write {
@@ -105,7 +120,7 @@ impl<'a> Plan<'a> {
             operational: batch.operational,
             spelled: Spelled::default(),
             next_id: batch.state.next_id,
-            ordinal: 0,
+            ordinal: context.ordinal,
             writes: Vec::new(),
             names: BTreeMap::new(),
             claims: Claims::default(),
@@ -141,7 +156,7 @@ impl<'a> Plan<'a> {
             }
         };
         let mut entry = checked(self.origin, schema, &self.operational, &mut self.spelled, &name, given(add))?;
-        self.require_entry(batch, &name, &entry)?;
+        let overrides = self.require_entry(batch, &name, &entry)?;
         if let Target::Replace { loaded, .. } = &target {
             // A dump is complete, so account state that it omits must not be carried over.
             if !self.operational.is_dumped(&entry) {
@@ -150,9 +165,10 @@ impl<'a> Plan<'a> {
             self.operational.keep(&mut entry, &loaded.entry);
         }
         self.operational.complete(&mut entry, self.context, &self.maker, self.ordinal);
-        if self.origin == Origin::Client {
+        if self.origin != Origin::Load {
             password::added(batch, self.context, &mut entry)?;
         }
+        relax::prevail(overrides, &mut entry);
         entry.arrange(schema);
         let (id, old) = match &target {
             Target::New { .. } => (self.next_id, None),
@@ -179,11 +195,21 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    /// Refuses an entry that the requester may not add.
-    fn require_entry(&self, batch: &Batch, name: &Name, entry: &Entry) -> Result<(), Stop> {
+    /// Refuses an entry that the requester may not add. Returns its [`relax::overrides`].
+    fn require_entry(&self, batch: &Batch, name: &Name, entry: &Entry) -> Result<Vec<Attribute>, Stop> {
         let dn = || Ok(name.dn.to_string());
         let rights = batch.asker(&self.context.identity).on(&Subject { id: None, dn: &dn, values: entry })?;
-        if rights.entry.has(Rights::ADD) { Ok(()) } else { Err(access::no_access("add this entry").into()) }
+        if !rights.entry.has(Rights::ADD) {
+            return Err(access::no_access("add this entry").into());
+        }
+        let Configuration { schema, settings, .. } = &*batch.config;
+        if settings.in_force().checks_added_content && batch.state.feature_level >= PROTOCOL_LEVEL {
+            require_content(&rights, entry, schema)?;
+        }
+        // The structural class has been derived, not given.
+        let given =
+            entry.attributes.iter().map(|own| &own.description).filter(|own| !self.operational.is_structural(own.id));
+        Ok(if self.origin == Origin::Relaxed { relax::overrides(given, entry, &rights, schema)? } else { Vec::new() })
     }
 
     /// Finds the entry's place in the tree, taking earlier entries of this block into account.

@@ -2,9 +2,8 @@
 //!
 //! A load holds a lease that blocks conflicting changes. The loaded records never enter the log.
 
-use super::configure;
 use crate::access::Identity;
-use crate::change::batch::Batch;
+use crate::change::batch::{Batch, NOT_BOOTSTRAPPED};
 use crate::change::context::Context;
 use crate::command::{
     Command, Digest, Done, LoadAbort, LoadBegin, LoadBegun, LoadCommit, LoadRenew, LoadTerms, Operation,
@@ -113,6 +112,7 @@ pub(crate) fn refuse_conflict(batch: &mut Batch, operation: &Operation) -> Resul
         | Operation::Modify(_)
         | Operation::ModifyDn(_)
         | Operation::AddBlock(_)
+        | Operation::Transaction(_)
         | Operation::LoadBegin(_)
         | Operation::Bootstrap(_)
         | Operation::SchemaAdd(_)
@@ -143,7 +143,7 @@ fn lease_end(batch: &Batch, lease_us: u64) -> Result<u64, OpError> {
 pub(crate) fn begin(batch: &mut Batch, context: &Context, begin: LoadBegin) -> Result<Done, Stop> {
     context.require_admin("load entries")?;
     if !batch.state.founded {
-        return Err(OpError::new(OpErrorKind::UnwillingToPerform, configure::NOT_BOOTSTRAPPED).into());
+        return Err(OpError::new(OpErrorKind::UnwillingToPerform, NOT_BOOTSTRAPPED).into());
     }
     if has_entries(&batch.txn)? {
         return Err(not_empty().into());

@@ -1,9 +1,12 @@
 //! Changes the cluster-wide configuration: suffixes, administrator, settings and feature level.
 
 use super::account;
+use super::schema_change;
+use crate::access::Rule;
 use crate::access::{self, Identity};
-use crate::change::batch::Batch;
+use crate::change::batch::{Batch, require_bootstrapped};
 use crate::change::context::Context;
+use crate::command::PROTOCOL_LEVEL;
 use crate::command::{Command, Done, FEATURE_LEVEL, FeatureRaise, Operation, SetAdmin, SetSetting, Suffix};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::history::{ChangeRecord, Difference, History, RecordKind};
@@ -16,6 +19,7 @@ use crate::tree::name::Name;
 use crate::tree::naming_context::suffix_rdn_key;
 use crate::tree::records::Records;
 use crate::tree::tables::{META, META_SETTINGS, ROOT_ID};
+use bindery_model::password::Scheme;
 use prost::Message;
 use std::sync::Arc;
 
@@ -65,19 +69,9 @@ pub fn prepare_all(
                         return Err(OpError::new(OpErrorKind::InvalidAttributeSyntax, why));
                     }
                     *value = known.check(value, schema)?;
-                    if known.name == "password.rehash"
-                        && value != known.default
-                        && view.feature_level() < CONFORMANCE_LEVEL
+                    if let Some((what, level)) = needs(known, value).filter(|(_, level)| view.feature_level() < *level)
                     {
-                        let why = "password.rehash needs feature level 3: run \"bindery feature raise\" first";
-                        return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
-                    }
-                    if known.name == ACCESS_RULES && view.feature_level() < CONFORMANCE_LEVEL && names_options(value) {
-                        let why = "options in attrs= need feature level 3: run \"bindery feature raise\" first";
-                        return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
-                    }
-                    if known.name == ID_RANGES && value != known.default && view.history.is_none() {
-                        let why = "ids.ranges needs feature level 2: run \"bindery feature raise\" first";
+                        let why = format!("{what} feature level {level}: run \"bindery feature raise\" first");
                         return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
                     }
                 }
@@ -123,10 +117,21 @@ pub fn prepare_all(
     Ok((commands, settings))
 }
 
-/// Returns whether a rule names an attribute with options. Earlier releases would ignore the name.
-fn names_options(rules: &str) -> bool {
-    access::parse(rules)
-        .is_ok_and(|rules| rules.iter().flat_map(|rule| &rule.to.attributes).any(|name| name.contains(';')))
+/// Returns the feature level from which all nodes understand a value, and what needs that level.
+fn needs(known: &KnownSetting, value: &str) -> Option<(&'static str, u32)> {
+    let rules = || access::parse(value).unwrap_or_default();
+    let names_options = |rule: &Rule| rule.to.attributes.iter().any(|name| name.contains(';'));
+    Some(match known.name {
+        _ if value == known.default => return None,
+        ID_RANGES => ("ids.ranges needs", RELATIONS_LEVEL),
+        "password.rehash" => ("password.rehash needs", CONFORMANCE_LEVEL),
+        "password.scheme" if value == Scheme::ScramSha256.name() => ("this scheme needs", PROTOCOL_LEVEL),
+        ACCESS_RULES if rules().iter().any(Rule::is_extended) => {
+            ("rules about values, sets, levels or the connection need", PROTOCOL_LEVEL)
+        }
+        ACCESS_RULES if rules().iter().any(names_options) => ("options in attrs= need", CONFORMANCE_LEVEL),
+        _ => return None,
+    })
 }
 
 /// Checks again for duplicate values if the `unique` setting differs from `before`. If the check
@@ -145,13 +150,6 @@ pub fn revert_if_duplicates(view: &ReadView, before: &Settings) -> Option<(Comma
 }
 
 /// The refusal text for a directory that has not been bootstrapped.
-pub(crate) const NOT_BOOTSTRAPPED: &str = "the directory is not founded yet: set bootstrap.suffix and bootstrap.admin_password_file for a node, and start it again";
-
-/// Refuses the command if the directory has not been bootstrapped.
-pub(crate) fn require_bootstrapped(batch: &Batch) -> Result<(), OpError> {
-    if batch.state.founded { Ok(()) } else { Err(OpError::new(OpErrorKind::UnwillingToPerform, NOT_BOOTSTRAPPED)) }
-}
-
 pub(crate) fn suffix_add(batch: &mut Batch, context: &Context, suffix: Suffix) -> Result<Done, Stop> {
     change(batch, context, |record| {
         record.naming_contexts.push(suffix.dn);
@@ -275,5 +273,23 @@ pub(crate) fn feature_raise(batch: &mut Batch, context: &Context, raise: Feature
     }
     let Configuration { schema, settings, indexes, .. } = Configuration::clone(&batch.config);
     batch.set_configuration(Configuration::new(schema, settings, indexes, raise.level));
+    if raise.level == PROTOCOL_LEVEL {
+        correct_policy_oids(batch, context)?;
+    }
     Ok(Done::default())
+}
+
+/// Earlier releases shipped these two attribute types with each other's OIDs.
+fn correct_policy_oids(batch: &mut Batch, context: &Context) -> Result<(), DirectoryError> {
+    let schema = batch.config.schema.clone();
+    let wrong = [("pwdUseCheckModule", "1.3.6.1.4.1.4754.1.99.2"), ("pwdCheckModuleArg", "1.3.6.1.4.1.4754.1.99.3")];
+    let [Some(first), Some(second)] = wrong.map(|(name, oid)| schema.attribute(name).filter(|own| own.oid == oid))
+    else {
+        return Ok(());
+    };
+    match schema.with_swapped_oids([first, second]).map(|corrected| schema_change::put(batch, context, corrected)) {
+        Ok(Err(Stop::Failed(error))) => Err(error),
+        // Other definitions or settings rely on the old OIDs, which then stay.
+        _ => Ok(()),
+    }
 }

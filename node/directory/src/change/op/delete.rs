@@ -1,10 +1,10 @@
 //! Delete (RFC 4511 4.8), and incremental deletion of subtrees.
 
 use crate::access::{self, Identity, Rights};
-use crate::change::batch::{self, Batch};
+use crate::change::batch::{self, Batch, UNDO_BYTES_MAX};
 use crate::change::context::Context;
 use crate::change::recording::Changed;
-use crate::command::{Command, Delete, Done, ENTRIES_MAX, Operation};
+use crate::command::{Command, Delete, Done, ENTRIES_MAX, Operation, PROTOCOL_LEVEL};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, DEPTH_MAX};
@@ -36,7 +36,8 @@ pub fn prepare(view: &ReadView, identity: &Identity, request: DeleteRequest) -> 
 pub(crate) fn apply(batch: &mut Batch, context: &Context, delete: Delete) -> Result<Done, Stop> {
     access::require_known(&batch.txn, &context.identity)?;
     access::require_tree_access(&context.identity, &batch.asker(&context.identity), Rights::DELETE, "delete entries")?;
-    if delete.subtree {
+    let can_take_back = batch.state.feature_level >= PROTOCOL_LEVEL;
+    if delete.subtree && !can_take_back {
         // The rules may protect any descendant, and a late refusal would leave the subtree half
         // deleted.
         context.require_admin("delete whole subtrees; delete the entries one by one, leaves first")?;
@@ -45,16 +46,14 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, delete: Delete) -> Res
     let id = batch::find(batch, context, &name)?;
     let record = dit::parent_record(&batch.txn, id)?
         .ok_or_else(|| DirectoryError::inconsistent(format!("entry {id} has no parent record")))?;
-    let rights = batch.asker(&context.identity).on_id(id)?;
-    if !rights.entry.has(Rights::DELETE) {
-        return Err(access::no_access("delete this entry").into());
-    }
-    drop(rights);
-    batch.require_children(context, record.parent, Rights::DELETE)?;
-    if record.children > 0 {
-        if delete.subtree {
-            return delete_below(batch, context, id).map_err(Stop::Failed);
+    require_rights(batch, context, id, record.parent)?;
+    let mut below = Done::default();
+    if record.children > 0 && delete.subtree {
+        below = delete_below(batch, context, id)?;
+        if !can_take_back || below.repair != 0 || dit::children(&batch.txn, id)? > 0 {
+            return Ok(below);
         }
+    } else if record.children > 0 {
         return Err(OpError::new(
             OpErrorKind::NotAllowedOnNonLeaf,
             format!("{} has {} entries immediately below it", name.dn, record.children),
@@ -63,7 +62,14 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, delete: Delete) -> Res
     }
     let key = tables::dn_key(record.parent, &batch.leaf_key(&name.norm));
     let repair = remove_leaf(batch, context, (id, &name.norm), record.parent, &key)?;
-    Ok(Done { entry_id: id, entries: 1, repair, ..Done::default() })
+    Ok(Done { entry_id: id, entries: below.entries + 1, repair, ..Done::default() })
+}
+
+fn require_rights(batch: &Batch, context: &Context, id: u64, parent: u64) -> Result<(), Stop> {
+    if !batch.asker(&context.identity).on_id(id)?.entry.has(Rights::DELETE) {
+        return Err(access::no_access("delete this entry").into());
+    }
+    batch.require_children(context, parent, Rights::DELETE)
 }
 
 /// Removes an entry that has no children.
@@ -86,13 +92,18 @@ fn remove_leaf(
 }
 
 /// Removes up to [`ENTRIES_MAX`] entries below `top`, leaves first. Always descends to the first
-/// child, so that the cost is proportional to the number of entries removed.
-fn delete_below(batch: &mut Batch, context: &Context, top: u64) -> Result<Done, DirectoryError> {
+/// child, so that the cost is proportional to the number of entries removed. A requester other
+/// than the administrator can be refused halfway, and needs a savepoint.
+fn delete_below(batch: &mut Batch, context: &Context, top: u64) -> Result<Done, Stop> {
     let mut done = Done { entry_id: top, more: true, ..Done::default() };
     // The path to the current entry, as pairs of id and key in the `DN` tree.
     let mut path: Vec<(u64, Vec<u8>)> = Vec::new();
     // Descents are not counted. The depth of the tree and the number of removals bound them.
-    while done.entries < ENTRIES_MAX as u64 && path.len() < DEPTH_MAX && done.repair == 0 {
+    while done.entries < ENTRIES_MAX as u64
+        && path.len() < DEPTH_MAX
+        && done.repair == 0
+        && batch.txn.undo_bytes() < UNDO_BYTES_MAX
+    {
         let at = path.last().map_or(top, |(id, _)| *id);
         if let Some((key, child)) = dit::first_child(&batch.txn, at)? {
             path.push((child, key));
@@ -102,6 +113,10 @@ fn delete_below(batch: &mut Batch, context: &Context, top: u64) -> Result<Done, 
             break;
         };
         let parent = path.last().map_or(top, |(id, _)| *id);
+        require_rights(batch, context, id, parent).map_err(|stop| match stop {
+            Stop::Refused { .. } => access::no_access("delete an entry below this one").into(),
+            failed => failed,
+        })?;
         // Moves can make a DN too long to parse. No value can refer to such an entry.
         let dn = if batch.config.references.is_empty() { None } else { dit::dn_text(&batch.txn, id)? };
         let name = Name::parse(&dn.unwrap_or_default(), &batch.config.schema).unwrap_or_default();

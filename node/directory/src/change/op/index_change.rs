@@ -1,8 +1,7 @@
 //! Defines and drops indexes. `index_build` fills a new index incrementally.
 
-use super::configure::require_bootstrapped;
 use crate::access::Identity;
-use crate::change::batch::Batch;
+use crate::change::batch::{Batch, require_bootstrapped};
 use crate::change::context::Context;
 use crate::command::{Command, Done, IndexChange, Operation};
 use crate::error::{self, OpError, OpErrorKind, Stop};

@@ -1,6 +1,6 @@
 //! Modify (RFC 4511 4.6) with increment (RFC 4525).
 
-use crate::access::{self, Identity, Rights};
+use crate::access::{self, Identity, Rights, Table};
 use crate::change::admission;
 use crate::change::allocation::Allocation;
 use crate::change::batch::{self, Batch};
@@ -8,15 +8,15 @@ use crate::change::context::Context;
 use crate::change::password;
 use crate::change::rewrite::Rewrite;
 use crate::change::unique::{Claims, Judged};
-use crate::change::validate::{self};
-use crate::command::{AttributeValues, Change, ChangeKind, Command, Done, Modify, Operation};
+use crate::change::{relax, validate};
+use crate::command::{AttributeValues, Change, ChangeKind, Command, Done, Modify, Operation, PROTOCOL_LEVEL};
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::state::view::ReadView;
 use crate::tree::description::{attribute_type, parse_description};
 use crate::tree::name::Name;
 use crate::tree::stored::{self};
 use bindery_model::entry::AttributeDescription;
-use bindery_model::modify::{ModOp, Modification};
+use bindery_model::modify::{Leniency, ModOp, Modification};
 use bindery_model::schema::Schema;
 use std::collections::BTreeMap;
 
@@ -38,6 +38,19 @@ pub struct ModifyRequest {
 /// # Errors
 /// Fails if the client is anonymous, the DN or a step is invalid, or there are too many steps.
 pub fn prepare(view: &ReadView, identity: &Identity, request: ModifyRequest) -> Result<Command, OpError> {
+    prepare_with(view, identity, request, Leniency::default())
+}
+
+/// Works like [`prepare`] for a request whose controls turn some checks off.
+///
+/// # Errors
+/// See [`prepare`].
+pub fn prepare_with(
+    view: &ReadView,
+    identity: &Identity,
+    request: ModifyRequest,
+    leniency: Leniency,
+) -> Result<Command, OpError> {
     require_bound(identity)?;
     Name::parse(&request.dn, view.schema())?;
     check_count(request.changes.len())?;
@@ -45,7 +58,7 @@ pub fn prepare(view: &ReadView, identity: &Identity, request: ModifyRequest) -> 
     for (kind, description, mut values) in request.changes {
         validate::keep_names(&description, &mut values, view.schema());
         let change = Change { kind: kind as i32, attribute: Some(AttributeValues { description, values }) };
-        let (op, known) = step(&change, view.schema())?;
+        let (op, known) = step(&change, view.schema(), leniency)?;
         if let Some(given) = change.attribute.as_ref().filter(|_| op != ModOp::Delete) {
             admission::check_values(view, &known, &given.values)?;
         }
@@ -62,16 +75,22 @@ fn require_bound(identity: &Identity) -> Result<(), OpError> {
         Identity::Anonymous => {
             Err(OpError::new(OpErrorKind::InsufficientAccess, format!("bind first: no access to {CHANGE}")))
         }
-        Identity::Admin | Identity::User { .. } => Ok(()),
+        _ => Ok(()),
     }
 }
 
-/// Returns the rights that a step needs on its attribute.
-fn needed(op: ModOp) -> Rights {
+/// Returns whether `rights` allow a step. A step that removes the whole attribute needs the right
+/// on the attribute, and otherwise the right on each value is enough.
+fn is_allowed(batch: &Batch, rights: &Table, Modification { op, description, values }: &Modification) -> bool {
+    let on_values = |wanted| rights.allows(wanted, description, values, &batch.config.schema);
     match op {
-        ModOp::Add => Rights::ADD,
-        ModOp::Delete => Rights::DELETE,
-        ModOp::Replace | ModOp::Increment => Rights::WRITE,
+        ModOp::Add => on_values(Rights::ADD),
+        ModOp::Delete if !values.is_empty() => on_values(Rights::DELETE),
+        ModOp::Delete => rights.on(description).has(Rights::DELETE),
+        ModOp::Replace if batch.state.feature_level >= PROTOCOL_LEVEL => {
+            rights.on(description).has(Rights::DELETE) && on_values(Rights::ADD)
+        }
+        ModOp::Replace | ModOp::Increment => rights.on(description).has(Rights::WRITE),
     }
 }
 
@@ -79,16 +98,23 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, modify: Modify) -> Res
     require_bound(&context.identity)?;
     access::require_known(&batch.txn, &context.identity)?;
     let name = Name::parse(&modify.dn, &batch.config.schema)?;
-    let mut list = modifications(modify.changes, &batch.config.schema)?;
+    let mut list = modifications(modify.changes, &batch.config.schema, context.leniency)?;
     let id = batch::find(batch, context, &name)?;
     let rights = batch.asker(&context.identity).on_id(id)?;
-    if list.iter().any(|step| !rights.on(&step.description).has(needed(step.op))) {
+    if !list.iter().all(|step| is_allowed(batch, &rights, step)) {
         return Err(access::no_access(CHANGE).into());
     }
+    let relaxed = context
+        .leniency
+        .relaxed
+        .then(|| (Table::clone(&rights), list.iter().map(|step| step.description.clone()).collect::<Vec<_>>()));
     drop(rights);
     let loaded = stored::load(&batch.txn, id)?;
     let allocation = Allocation::for_modify(batch, &mut list, &loaded.entry)?;
-    let mut rewrite = Rewrite::decide(batch, id, loaded, list)?;
+    let mut rewrite = Rewrite::decide(batch, id, loaded, list, context.leniency)?;
+    if let Some((rights, given)) = relaxed {
+        rewrite.relax(batch, &given, &rights)?;
+    }
     password::modified(batch, context, id, (&rewrite.old.entry, &mut rewrite.entry), &rewrite.in_line)?;
     rewrite.validate(batch)?;
     let old = Some((&name.norm, &rewrite.old));
@@ -108,12 +134,12 @@ fn check_count(steps: usize) -> Result<(), OpError> {
 }
 
 /// Parses the kind and the attribute description of a step. Refuses server-maintained attributes.
-fn step(change: &Change, schema: &Schema) -> Result<(ModOp, AttributeDescription), OpError> {
+fn step(change: &Change, schema: &Schema, leniency: Leniency) -> Result<(ModOp, AttributeDescription), OpError> {
     let protocol = |what: &str| OpError::new(OpErrorKind::Protocol, what);
     let kind = ChangeKind::try_from(change.kind).map_err(|_| protocol("unknown kind of modification"))?;
     let given = change.attribute.as_ref().ok_or_else(|| protocol("a modification without attribute"))?;
     let description = parse_description(&given.description, schema)?;
-    validate::refuse_unmodifiable(attribute_type(&description, schema)?)?;
+    relax::refuse_unmodifiable(attribute_type(&description, schema)?, leniency.relaxed)?;
     if given.values.is_empty() && matches!(kind, ChangeKind::Add | ChangeKind::Increment) {
         return Err(protocol("this kind of modification needs a value"));
     }
@@ -130,12 +156,12 @@ fn step(change: &Change, schema: &Schema) -> Result<(ModOp, AttributeDescription
 ///
 /// Merging matters because every step scans all values of its attribute. Steps on different
 /// attributes are independent, so they do not interrupt a run.
-fn modifications(changes: Vec<Change>, schema: &Schema) -> Result<Vec<Modification>, OpError> {
+fn modifications(changes: Vec<Change>, schema: &Schema, leniency: Leniency) -> Result<Vec<Modification>, OpError> {
     check_count(changes.len())?;
     let mut list: Vec<Modification> = Vec::with_capacity(changes.len());
     let mut last: BTreeMap<AttributeDescription, usize> = BTreeMap::new();
     for change in changes {
-        let (op, description) = step(&change, schema)?;
+        let (op, description) = step(&change, schema, leniency)?;
         let mut values = change.attribute.map(|given| given.values).unwrap_or_default();
         let by_value = matches!(op, ModOp::Add | ModOp::Delete) && !values.is_empty();
         match last.get(&description).map(|at| &mut list[*at]) {

@@ -10,7 +10,7 @@ use crate::change::recording::Changed;
 use crate::change::rewrite;
 use crate::change::unique::Judged;
 use crate::change::validate;
-use crate::command::{Command, Done, ModifyDn, Operation};
+use crate::command::{Command, Done, ModifyDn, Operation, PROTOCOL_LEVEL};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::state::view::ReadView;
 use crate::tree::dit;
@@ -131,7 +131,7 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, request: ModifyDn) -> 
 
 /// Checks the rights to rename entry `id` and move it from parent `from` to parent `to`.
 ///
-/// The requester needs write on the entry and on the attributes of the `new` RDN, delete on those
+/// The requester needs write on the entry, add on the values of the `new` RDN, delete on those
 /// of the `old` RDN if given, delete on `children` of `from`, and add on `children` of `to`.
 fn require_rights(
     batch: &Batch,
@@ -142,11 +142,12 @@ fn require_rights(
 ) -> Result<(), Stop> {
     let rights = batch.asker(&context.identity).on_id(id)?;
     let may = |rdn: &Rdn, wanted| {
-        let mut types =
-            rdn.avas().iter().filter_map(|ava| batch.config.schema.attribute_id(ava.attribute().as_bytes()));
-        types.all(|id| rights.rights(id).has(wanted))
+        let schema = &*batch.config.schema;
+        let mut values = rdn.avas().iter().filter_map(|ava| Some((schema.attribute(ava.attribute())?.id, ava.value())));
+        values.all(|(id, value)| rights.on_value(id, &[], value, schema).has(wanted))
     };
-    if !rights.entry.has(Rights::WRITE) || !may(new, Rights::WRITE) || !old.is_none_or(|old| may(old, Rights::DELETE)) {
+    let for_new = if batch.state.feature_level >= PROTOCOL_LEVEL { Rights::ADD } else { Rights::WRITE };
+    if !rights.entry.has(Rights::WRITE) || !may(new, for_new) || !old.is_none_or(|old| may(old, Rights::DELETE)) {
         return Err(access::no_access("rename this entry").into());
     }
     batch.require_children(context, from, Rights::DELETE)?;

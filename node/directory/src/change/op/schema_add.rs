@@ -1,9 +1,8 @@
 //! Adds schema definitions at run time.
 
-use super::configure::require_bootstrapped;
 use super::schema_change;
 use crate::access::Identity;
-use crate::change::batch::Batch;
+use crate::change::batch::{Batch, require_bootstrapped};
 use crate::change::context::Context;
 use crate::command::{Command, Done, Operation, SchemaAdd};
 use crate::error::{OpError, OpErrorKind, Stop};

@@ -4,9 +4,8 @@
 //! replacement must therefore allow everything that the old definition allowed, and compare values
 //! in the same way. A definition can be dropped only if no entry can be using it.
 
-use super::configure::require_bootstrapped;
 use crate::access::Identity;
-use crate::change::batch::Batch;
+use crate::change::batch::{Batch, require_bootstrapped};
 use crate::change::context::Context;
 use crate::command::{Command, Done, Operation, SchemaAdd, SchemaDrop};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};

@@ -30,6 +30,10 @@ const RANGE_SAMPLE_KEYS: usize = 256;
 /// list, because reading it visits every key.
 const RANGE_RATIO_MAX: u64 = 8;
 
+/// Deeper parts of a filter are left to the re-test. Ordering the members of each level looks at
+/// all levels below it, which would take far longer.
+const PLANNED_DEPTH_MAX: usize = 65;
+
 /// The inputs of the planner.
 pub struct Planner<'a> {
     /// The version being searched.
@@ -59,7 +63,7 @@ pub struct NamedEntry {
 
 /// Plans `filter` over the whole directory. The caller checks the scope.
 pub fn choose(planner: &Planner<'_>, filter: &ResolvedFilter) -> Result<Node, DirectoryError> {
-    Ok(match planner.plan(filter, true)? {
+    Ok(match planner.plan(filter, true, 0)? {
         Set::Of(node) => node,
         Set::AllBut(_) => Node::All { exact: false },
     })
@@ -72,14 +76,16 @@ enum Set {
 }
 
 impl Planner<'_> {
-    fn plan(&self, filter: &ResolvedFilter, want: bool) -> Result<Set, DirectoryError> {
+    /// `depth` counts the changes between AND and OR above `filter`.
+    fn plan(&self, filter: &ResolvedFilter, want: bool, depth: usize) -> Result<Set, DirectoryError> {
         match filter {
+            _ if depth > PLANNED_DEPTH_MAX => Ok(Set::Of(Node::All { exact: false })),
             ResolvedFilter::Undefined => Ok(Set::Of(Node::Nothing)),
-            ResolvedFilter::Not(inner) => self.plan(inner, !want),
+            ResolvedFilter::Not(inner) => self.plan(inner, !want, depth),
             ResolvedFilter::And(_) | ResolvedFilter::Or(_) => {
                 let all_of = matches!(filter, ResolvedFilter::And(_)) == want;
                 let mut sets = Vec::new();
-                self.members(filter, want, all_of, &mut sets)?;
+                self.members(filter, want, (all_of, depth), &mut sets)?;
                 Ok(Set::Of(if all_of { intersection(sets) } else { union(sets) }))
             }
             ResolvedFilter::Item { attribute, assertion } => {
@@ -105,19 +111,19 @@ impl Planner<'_> {
         &self,
         filter: &ResolvedFilter,
         want: bool,
-        all_of: bool,
+        (all_of, depth): (bool, usize),
         out: &mut Vec<Set>,
     ) -> Result<(), DirectoryError> {
         match filter {
             ResolvedFilter::And(members) if want == all_of => {
-                members.iter().try_for_each(|member| self.members(member, want, all_of, out))
+                members.iter().try_for_each(|member| self.members(member, want, (all_of, depth), out))
             }
             ResolvedFilter::Or(members) if want != all_of => {
-                members.iter().try_for_each(|member| self.members(member, want, all_of, out))
+                members.iter().try_for_each(|member| self.members(member, want, (all_of, depth), out))
             }
-            ResolvedFilter::Not(inner) => self.members(inner, !want, all_of, out),
+            ResolvedFilter::Not(inner) => self.members(inner, !want, (all_of, depth), out),
             other => {
-                out.push(self.plan(other, want)?);
+                out.push(self.plan(other, want, depth + 1)?);
                 Ok(())
             }
         }

@@ -34,7 +34,7 @@ fn result(view: &ReadView, ask: &Ask<'_>) -> Content {
     let mut content = Content::new();
     let searched = ask.with_request(|request| {
         view.search(request, &ask.identity, &mut || Check::Continue, &mut |item| {
-            if let SearchItem::Entry { id, dn, attributes } = item {
+            if let SearchItem::Entry { id, dn, attributes, .. } = item {
                 content.insert(id, (dn.to_owned(), pairs(attributes)));
             }
             Flow::Continue

@@ -120,14 +120,7 @@ impl Checker {
     /// # Errors
     /// Fails if an index refers to an attribute that is not in the schema.
     pub fn new(view: ReadView, terms: &LoadTerms, sort_space: &SortSpace) -> Result<Checker, DirectoryError> {
-        let context = Context {
-            identity: Identity::Admin,
-            position: terms.position,
-            time_us: terms.time_us,
-            random: terms.random,
-            client: String::new(),
-            node: String::new(),
-        };
+        let context = Context::new(Identity::Admin, terms.position, terms.time_us, terms.random);
         let schema = view.schema();
         let indexes = by_tree(view.indexes());
         let maker = |(index, types): &(Index, IndexTypes)| {

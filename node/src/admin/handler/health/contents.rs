@@ -8,13 +8,15 @@ use super::groups::{self, Memberships};
 use super::passwords::{of_password_policy, of_passwords};
 use crate::admin::handler::access_review;
 
-/// Runs the checks on the entries and the settings.
-pub fn of_contents(view: &ReadView) -> Vec<HealthFinding> {
+/// Runs the checks on the entries and the settings. `passes_through` says whether the node has a
+/// server for `{SASL}` passwords.
+pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> {
     let unreadable = |error: DirectoryError| {
         let what = format!("the directory cannot be read: {error}");
         finding("store", "", HealthLevel::Critical, what, "run \"bindery verify\"")
     };
-    let checks = [of_passwords(view), of_password_policy(view), of_access(view), groups::of_definitions(view)];
+    let checks =
+        [of_passwords(view, passes_through), of_password_policy(view), of_access(view), groups::of_definitions(view)];
     checks.into_iter().map(|found| found.unwrap_or_else(unreadable)).chain(Memberships::of(view).warnings()).collect()
 }
 

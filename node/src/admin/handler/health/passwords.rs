@@ -37,7 +37,7 @@ pub(super) fn of_password_policy(view: &ReadView) -> Result<HealthFinding, Direc
 
 /// Scans the stored passwords for weak hashes, which are easy to crack if leaked, and for values
 /// that no password can match.
-pub(super) fn of_passwords(view: &ReadView) -> Result<HealthFinding, DirectoryError> {
+pub(super) fn of_passwords(view: &ReadView, passes_through: bool) -> Result<HealthFinding, DirectoryError> {
     const CHECK: &str = "passwords";
     let Some(attribute) = view.schema().attribute("userPassword").map(|attribute| attribute.id) else {
         return Ok(ok(CHECK, "", "no passwords are stored".to_owned()));
@@ -55,7 +55,7 @@ pub(super) fn of_passwords(view: &ReadView) -> Result<HealthFinding, DirectoryEr
                     true => *weak.entry(scheme()).or_insert(0_u64) += 1,
                     false => fast += 1,
                 }
-            } else if password::defect(value).is_some() {
+            } else if password::defect(value).is_some() && !(passes_through && password::remote_name(value).is_some()) {
                 *unusable.entry(scheme()).or_insert(0_u64) += 1;
             }
         }
@@ -70,6 +70,9 @@ pub(super) fn of_passwords(view: &ReadView) -> Result<HealthFinding, DirectoryEr
     if !unusable.is_empty() {
         problems.push(format!("of {of}, some have an unusable hash: {}", listed(&unusable)));
         remedies.push("reset the unusable passwords: their scheme is not supported, or the value is corrupt");
+    }
+    if unusable.contains_key("SASL") {
+        remedies.push("{SASL} passwords need a server in [ldap.pass_through]");
     }
     if !weak.is_empty() {
         problems.push(format!("of {of}, some are weakly hashed: {}", listed(&weak)));

@@ -23,6 +23,8 @@ pub fn size(record: &ChangeRecord) -> usize {
         + record.dn.len()
         + record.old_dn.as_ref().map_or(0, String::len)
         + record.by.len()
+        + record.proxy.len()
+        + record.session.len()
         + record.differences.iter().map(|own| size_of::<RecordedValues>() + own.attribute.len()).sum::<usize>()
         + values.map(|value| size_of_val(value) + value.len()).sum::<usize>()
 }
@@ -53,6 +55,8 @@ pub fn change(position: Position, record: ChangeRecord) -> RecordedChange {
         cause: cause.to_owned(),
         caused_by: (record.caused_by != 0).then_some(record.caused_by),
         by: record.by,
+        proxy: record.proxy,
+        session: record.session,
         client: record.client,
         node: record.node,
         dn: record.dn,

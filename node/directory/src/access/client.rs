@@ -1,0 +1,222 @@
+//! Evaluates the conditions of access rules for one client.
+
+use super::condition::{WhoTest, lists_urls};
+use super::identity::Identity;
+use super::name::{NameTest, TestedName, expanded, is_below, normal_name, normal_text};
+use super::peer::Peer;
+use super::rule::Style;
+use super::set::{Scene, Set};
+use crate::error::DirectoryError;
+use crate::groups::{GroupCache, GroupRules, GroupSource, Groups, Member, Repair, WithGroups};
+use crate::tree::dit::{self, Resolved};
+use crate::tree::full_entry;
+use crate::tree::naming_context::NamingContext;
+use crate::tree::records::Records;
+use bindery_model::dn::{Dn, NormDn};
+use bindery_model::filter::{Assertion, AttributeTest, EntryValues, Filter, ResolvedFilter, Tri};
+use bindery_model::schema::{AttrId, Schema};
+use regex::Captures;
+use std::cell::OnceCell;
+
+/// The version of the directory in which DNs and groups are looked up.
+pub(crate) struct Lookup<'a, R> {
+    pub(crate) records: &'a R,
+    pub(crate) schema: &'a Schema,
+    pub(crate) contexts: &'a [NamingContext],
+    pub(crate) repairs: &'a [Repair],
+    /// Set if the rules depend on computed membership.
+    pub(crate) groups: Option<GroupSource<'a, R>>,
+    /// The client's connection. Without it, no condition on the connection holds.
+    pub(crate) peer: Option<&'a Peer>,
+}
+
+/// The entry that the rules are applied to.
+pub(crate) type Subject<'s> = Member<'s>;
+
+/// An entry, and the pattern of the rule that has matched it.
+#[derive(Clone, Copy)]
+pub(super) struct Matched<'s> {
+    pub(super) subject: &'s Subject<'s>,
+    /// Empty unless some rule selects entries by their DNs.
+    pub(super) name: &'s TestedName,
+    pub(super) pattern: Option<&'s NameTest>,
+}
+
+impl<'s> Matched<'s> {
+    fn captures(&self) -> Option<Captures<'s>> {
+        match self.pattern {
+            Some(NameTest::Regex(regex)) => regex.captures(&self.name.text),
+            _ => None,
+        }
+    }
+}
+
+/// The client of one request.
+pub(super) struct Client<'a, R> {
+    pub(super) identity: &'a Identity,
+    pub(super) lookup: Lookup<'a, R>,
+    by_text: bool,
+    /// Computed on first use, since simple rules do not need it.
+    name: OnceCell<TestedName>,
+    group_cache: GroupCache,
+}
+
+impl<'a, R: Records> Client<'a, R> {
+    /// `by_text` tells whether regular expressions will match the client's DN.
+    pub(super) fn new(identity: &'a Identity, lookup: Lookup<'a, R>, by_text: bool) -> Client<'a, R> {
+        Client { identity, lookup, by_text, name: OnceCell::new(), group_cache: GroupCache::default() }
+    }
+
+    /// Returns `None` for a client without a DN.
+    pub(super) fn name(&self) -> Option<&TestedName> {
+        let dn = self.identity.dn()?;
+        Some(self.name.get_or_init(|| TestedName::new(dn, self.by_text, self.lookup.schema)))
+    }
+
+    /// The rules see every membership, whatever the client may read.
+    pub(super) fn groups(&self) -> Option<Groups<'_, R>> {
+        self.lookup.groups.clone().map(|source| Groups::new(source, &self.group_cache, None))
+    }
+
+    pub(super) fn with_stored<T>(
+        &self,
+        id: u64,
+        read: impl FnOnce(&Subject<'_>) -> Result<T, DirectoryError>,
+    ) -> Result<T, DirectoryError> {
+        let records = self.lookup.records;
+        let dn = || Ok(dit::dn_text(records, id)?.unwrap_or_default());
+        full_entry::read(records, self.lookup.schema, id, |values| read(&Subject { id: Some(id), dn: &dn, values }))
+    }
+
+    /// Calls `read` with the values of `subject`, including its memberships.
+    pub(super) fn with_groups<T>(
+        &self,
+        subject: &Subject<'_>,
+        read: impl FnOnce(&dyn EntryValues) -> T,
+    ) -> Result<T, DirectoryError> {
+        match self.groups() {
+            Some(groups) => WithGroups::run(&groups, subject, subject.values, read),
+            None => Ok(read(subject.values)),
+        }
+    }
+
+    /// Evaluates a condition, or returns `None` if that is too costly. Without an entry, the
+    /// conditions that depend on one are false.
+    pub(super) fn meets(&self, test: &WhoTest, entry: Option<Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
+        let schema = self.lookup.schema;
+        Ok(Some(match (test, self.identity.dn(), entry) {
+            (WhoTest::Anonymous, ..) => *self.identity == Identity::Anonymous,
+            (WhoTest::Users, ..) => self.identity.is_user(),
+            (WhoTest::Peer(test), ..) => self.lookup.peer.is_some_and(|peer| test.holds(peer)),
+            (WhoTest::Real(test), ..) => return self.really_meets(test, entry),
+            (_, _, None) if test.is_of_entry() => false,
+            (WhoTest::Set { set, expand }, ..) => return self.has_elements(set, *expand, entry),
+            (_, None, _) => false,
+            (WhoTest::Name(test), ..) => self.name().is_some_and(|name| test.matches(name)),
+            (WhoTest::Group { dn: group, class, attribute }, Some(dn), _) => {
+                self.is_member(group, class, attribute, dn)?
+            }
+            (_, _, None) => false,
+            (WhoTest::Own, _, Some(entry)) => match self.identity {
+                Identity::User { id, .. } => entry.subject.id == Some(*id),
+                _ => self.is_relative(entry.subject, 0)?,
+            },
+            (WhoTest::OwnLevel(levels), _, Some(entry)) => self.is_relative(entry.subject, *levels)?,
+            (WhoTest::Attribute(name), Some(dn), Some(entry)) => {
+                names(name, dn).resolve(schema).evaluate(schema, entry.subject.values) == Tri::True
+            }
+            (WhoTest::Made(pattern), _, Some(entry)) => {
+                entry.captures().zip(self.name()).is_some_and(|(captures, name)| {
+                    let quote = if pattern.style == Style::Regex { regex::escape } else { str::to_owned };
+                    let made = expanded(&pattern.text, &captures, quote);
+                    NameTest::new(pattern.style, &made, schema).is_ok_and(|test| test.matches(name))
+                })
+            }
+            (WhoTest::MadeGroup { class, attribute, dn: group }, Some(dn), Some(entry)) => {
+                let group = entry.captures().map(|captures| expanded(group, &captures, str::to_owned));
+                match group.and_then(|group| Dn::parse(group).and_then(|dn| dn.normalize(schema)).ok()) {
+                    Some(group) => self.is_member(&group, class, attribute, dn)?,
+                    None => false,
+                }
+            }
+        }))
+    }
+
+    fn really_meets(&self, test: &WhoTest, entry: Option<Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
+        let Some(dn) = self.lookup.peer.and_then(|peer| peer.proxy.clone()) else { return self.meets(test, entry) };
+        let real = Identity::External { dn, is_user: true };
+        Client::new(&real, Lookup { groups: None, ..self.lookup }, self.by_text).meets(test, entry)
+    }
+
+    /// See [`WhoTest::OwnLevel`].
+    fn is_relative(&self, subject: &Subject<'_>, levels: i16) -> Result<bool, DirectoryError> {
+        let entry = TestedName::new(&(subject.dn)()?, false, self.lookup.schema);
+        Ok(self.name().is_some_and(|own| {
+            let (lower, upper) = if levels < 0 { (&entry, own) } else { (own, &entry) };
+            is_below(&lower.norm, &upper.norm, levels.unsigned_abs().into())
+        }))
+    }
+
+    fn has_elements(
+        &self,
+        set: &Set,
+        expand: bool,
+        entry: Option<Matched<'_>>,
+    ) -> Result<Option<bool>, DirectoryError> {
+        let Lookup { records, schema, contexts, .. } = self.lookup;
+        let this = entry.map(|entry| (entry.subject.dn)()).transpose()?;
+        // The entry of an add is not in the store yet.
+        let unstored = entry.filter(|entry| entry.subject.id.is_none()).zip(this.as_deref());
+        let unstored = unstored.map(|(entry, dn)| (entry.subject, TestedName::new(dn, false, schema).norm));
+        let read = |dn: &Dn, id: AttrId, visit: &mut dyn FnMut(String) -> bool| {
+            let (Ok(name), Some(attribute)) = (dn.normalize(schema), schema.attribute_by_id(id)) else { return Ok(()) };
+            let mut pass_on = |subject: &Subject<'_>| match attribute.name() {
+                "entryDN" => Ok(visit(normal_name(dn, schema))),
+                _ => self.with_groups(subject, |values| {
+                    values.any_value(&AttributeTest::of(id, schema), &mut |_, own| {
+                        !visit(normal_text(attribute, own, schema))
+                    })
+                }),
+            };
+            match (&unstored, dit::resolve(records, contexts, &name)?) {
+                (Some((subject, own)), _) if *own == name => pass_on(subject).map(drop),
+                (_, Resolved::Found { id }) => self.with_stored(id, pass_on).map(drop),
+                _ => Ok(()),
+            }
+        };
+        let captures = entry.filter(|_| expand).and_then(|entry| entry.captures());
+        let (this, user) = (this.as_deref(), self.identity.dn());
+        set.holds(&Scene { schema, this, user, captures: captures.as_ref(), read: &read })
+    }
+
+    fn is_member(&self, group: &NormDn, class: &str, attribute: &str, dn: &str) -> Result<bool, DirectoryError> {
+        let Lookup { records, schema, contexts, .. } = self.lookup;
+        let Resolved::Found { id } = dit::resolve(records, contexts, group)? else { return Ok(false) };
+        if lists_urls(attribute, schema) {
+            let Some(groups) = self.groups() else { return Ok(false) };
+            let kind = GroupRules::parse_kind(&format!("{class}:{attribute}"), schema);
+            let (Ok(kind), Some(member)) = (kind, groups.find_dn(dn.as_bytes())?) else { return Ok(false) };
+            return groups.selects_as(&kind, id, member);
+        }
+        let filter = Filter::And(vec![names("objectClass", class), names(attribute, dn)]).resolve(schema);
+        let is_listed = |filter: &ResolvedFilter| {
+            self.with_stored(id, |group| Ok(filter.evaluate(schema, group.values) == Tri::True))
+        };
+        if is_listed(&filter)? {
+            return Ok(true);
+        }
+        // Just after a rename, the group may still list the client's former name.
+        if let ResolvedFilter::And(mut items) = filter
+            && let Some(ResolvedFilter::Item { assertion: Assertion::Equality { key, .. }, .. }) = items.last_mut()
+            && let Some(former) = self.lookup.repairs.iter().find_map(|repair| repair.former(key))
+        {
+            *key = former;
+            return is_listed(&ResolvedFilter::And(items));
+        }
+        Ok(false)
+    }
+}
+
+fn names(attribute: &str, value: &str) -> Filter {
+    Filter::Equality { description: attribute.into(), value: value.into() }
+}

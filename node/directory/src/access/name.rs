@@ -1,0 +1,165 @@
+//! Matches DNs against the patterns of access rules.
+
+use super::rule::Style;
+use bindery_model::dn::{Ava, Dn, NormDn};
+use bindery_model::matching::MatchingRule;
+use bindery_model::schema::{AttributeType, Schema};
+use regex::{Captures, Regex, RegexBuilder};
+
+/// The memory limit for a compiled regular expression. It is ample for DN patterns, and bounds
+/// hostile ones.
+const REGEX_BYTES_MAX: usize = 256 << 10;
+
+/// A compiled DN pattern.
+#[derive(Debug, Clone)]
+pub(super) enum NameTest {
+    Base(NormDn),
+    OneLevel(NormDn),
+    Subtree(NormDn),
+    Children(NormDn),
+    /// The DNs that are this many levels below.
+    Level(NormDn, usize),
+    Regex(Regex),
+    /// Matches no DN. It replaces a pattern that could not be compiled.
+    Nothing,
+}
+
+/// A DN that has been prepared for matching against rules.
+#[derive(Debug, Default)]
+pub(super) struct TestedName {
+    pub(super) norm: NormDn,
+    /// The text that regular expressions match, or empty if the rules have none. It is the
+    /// [`matched_text`] of [`Dn::uniform`], so that an entry named `commonName=x` or `2.5.4.3=x`
+    /// cannot evade a rule about `cn=x`.
+    pub(super) text: String,
+}
+
+/// Formats a DN for regular expressions, as slapd does. Separators inside values are hex-escaped,
+/// since `cn=x\,uid\=ada,dc=y` could otherwise pass for `uid=ada,dc=y`.
+fn matched_text(dn: &Dn) -> String {
+    escaped_text(dn, |ava| String::from_utf8_lossy(ava.value()).into_owned())
+}
+
+/// Returns the text of a DN that sets and identity mappings compare, which is slapd's normal form.
+pub(crate) fn normal_name(dn: &Dn, schema: &Schema) -> String {
+    escaped_text(&dn.uniform(schema), |ava| match schema.attribute(ava.attribute()) {
+        Some(attribute) if !attribute.syntax.is_dn_valued() => normal_text(attribute, ava.value(), schema),
+        _ => String::from_utf8_lossy(ava.value()).into_owned(),
+    })
+}
+
+/// Returns the text of a value that sets and `val.regex` compare. It is in lower case if the
+/// attribute ignores case.
+pub(super) fn normal_text(attribute: &AttributeType, value: &[u8], schema: &Schema) -> String {
+    if attribute.syntax.is_dn_valued()
+        && let Ok(dn) = Dn::parse(MatchingRule::UniqueMemberMatch.split_optional_uid(value).0)
+    {
+        return normal_name(&dn, schema);
+    }
+    let text = String::from_utf8_lossy(value);
+    match attribute.equality {
+        Some(MatchingRule::CaseIgnoreMatch | MatchingRule::CaseIgnoreIa5Match) => {
+            text.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase()
+        }
+        _ => text.into_owned(),
+    }
+}
+
+/// Compiles a regular expression that ignores case, as all of slapd's do.
+pub(super) fn regex(text: &str) -> Result<Regex, String> {
+    let built = RegexBuilder::new(text).case_insensitive(true).size_limit(REGEX_BYTES_MAX).build();
+    built.map_err(|error| format!("{text:?}: {error}"))
+}
+
+fn escaped_text(dn: &Dn, value_of: impl Fn(&Ava) -> String) -> String {
+    let mut out = String::new();
+    for (at, rdn) in dn.rdns().iter().enumerate() {
+        out.push_str(if at > 0 { "," } else { "" });
+        for (at, ava) in rdn.avas().iter().enumerate() {
+            out.push_str(if at > 0 { "+" } else { "" });
+            out.extend([ava.attribute(), "="]);
+            let value = value_of(ava);
+            let last = value.chars().count().saturating_sub(1);
+            for (at, letter) in value.chars().enumerate() {
+                let is_escaped = match letter {
+                    ',' | '+' | '"' | '\\' | '<' | '>' | ';' | '=' => true,
+                    '#' => at == 0,
+                    ' ' => at == 0 || at == last,
+                    _ => letter.is_ascii_control(),
+                };
+                match is_escaped {
+                    true => out.push_str(&format!("\\{:02X}", u32::from(letter))),
+                    false => out.push(letter),
+                }
+            }
+        }
+    }
+    out
+}
+
+impl NameTest {
+    pub(super) fn new(style: Style, text: &str, schema: &Schema) -> Result<NameTest, String> {
+        if style == Style::Regex {
+            return regex(text).map(NameTest::Regex);
+        }
+        let norm = Dn::parse(text).and_then(|dn| dn.normalize(schema)).map_err(|error| format!("{text:?}: {error}"))?;
+        Ok(match style {
+            Style::Base | Style::Regex => NameTest::Base(norm),
+            Style::OneLevel => NameTest::OneLevel(norm),
+            Style::Subtree => NameTest::Subtree(norm),
+            Style::Children => NameTest::Children(norm),
+            Style::Level(levels) => NameTest::Level(norm, levels.into()),
+        })
+    }
+
+    pub(super) fn matches(&self, TestedName { norm, text }: &TestedName) -> bool {
+        match self {
+            NameTest::Base(own) => norm == own,
+            NameTest::OneLevel(parent) => is_below(norm, parent, 1),
+            NameTest::Level(ancestor, levels) => is_below(norm, ancestor, *levels),
+            NameTest::Subtree(top) => norm.is_under(top),
+            NameTest::Children(top) => norm != top && norm.is_under(top),
+            NameTest::Regex(regex) => regex.is_match(text),
+            NameTest::Nothing => false,
+        }
+    }
+}
+
+impl TestedName {
+    /// Prepares a DN, `by_text` if regular expressions will match it. An invalid DN is treated as
+    /// the empty DN.
+    pub(super) fn new(name: &str, by_text: bool, schema: &Schema) -> TestedName {
+        let Ok(dn) = Dn::parse(name) else { return TestedName::default() };
+        let text = if by_text { matched_text(&dn.uniform(schema)) } else { String::new() };
+        TestedName { norm: dn.normalize(schema).unwrap_or_default(), text }
+    }
+}
+
+/// Returns whether `name` lies exactly `levels` below `ancestor`.
+pub(super) fn is_below(name: &NormDn, ancestor: &NormDn, levels: usize) -> bool {
+    name.rdns().len() == ancestor.rdns().len() + levels && name.is_under(ancestor)
+}
+
+/// Replaces `$1`, `${1}` and so on in `text` with the captured groups. `quote` protects them from
+/// the syntax of `text`.
+pub(super) fn expanded(text: &str, captures: &Captures<'_>, quote: fn(&str) -> String) -> String {
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('$') {
+        out.push_str(before);
+        let number = match after.strip_prefix('{') {
+            Some(inner) => inner.split_once('}'),
+            None => after.split_at_checked(1),
+        };
+        let Some((Ok(group), after)) = number.map(|(digits, after)| (digits.parse::<usize>(), after)) else {
+            out.push('$');
+            rest = after;
+            continue;
+        };
+        let found = captures.get(group).map_or("", |found| found.as_str());
+        out.push_str(&quote(found));
+        rest = after;
+    }
+    out.push_str(rest);
+    out
+}

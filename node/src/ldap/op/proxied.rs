@@ -1,0 +1,63 @@
+//! Proxied authorization (RFC 4370): one request runs with the rights of another identity.
+
+use bindery_directory::{Identity, OpErrorKind, ReadView};
+use bindery_wire::Request;
+
+use crate::ldap::connection::Connection;
+use crate::ldap::controls::RequestControls;
+use crate::ldap::respond::Answer;
+
+/// Makes the connection act as `authz_id` until the end of `request`.
+pub async fn assume(
+    connection: &mut Connection,
+    authz_id: &str,
+    request: &Request<'_>,
+    controls: &RequestControls,
+) -> Result<(), Answer> {
+    if connection.must_change {
+        return Err(Answer::change_password_first());
+    }
+    // Apply does not repeat this check, so a write must see every revoked permission.
+    let view = match request {
+        Request::Search(_) | Request::Compare(_) => connection.view(controls).await?,
+        _ => connection.catch_up().await?,
+    };
+    let other = authorized(connection, &view, authz_id)?;
+    connection.act_as(other);
+    connection.require_active(&view).inspect_err(|_| connection.act_as_itself()).map_err(|_| denied())
+}
+
+/// Tells nothing about the other identity, not even whether it exists.
+fn denied() -> Answer {
+    Answer::authorization_denied(
+        "you may not act as this identity: see authzTo, authzFrom and the setting authz.policy",
+    )
+}
+
+/// Returns the identity that `authz_id` names, if the client may act as it.
+pub(super) fn authorized(connection: &Connection, view: &ReadView, authz_id: &str) -> Result<Identity, Answer> {
+    if connection.identity == Identity::Anonymous {
+        return Err(Answer::authorization_denied("bind first: an anonymous client cannot act as anybody"));
+    }
+    let mechanism = connection.mechanism.map_or("simple", |mechanism| mechanism.name());
+    let other = match authz_id.split_once(':').map(|(kind, _)| kind.to_ascii_lowercase()).as_deref() {
+        _ if authz_id.is_empty() => Ok(Identity::Anonymous),
+        Some("dn" | "u") => view.named_by(authz_id, mechanism).and_then(|dn| view.identity_of(&dn, true)),
+        _ => return Err(Answer::authorization_denied("an authorization identity is dn:DN or u:NAME")),
+    };
+    match other {
+        Ok(other) if view.may_act_as(&connection.identity, &other)? => Ok(other),
+        Err(error) if error.kind != OpErrorKind::InvalidDnSyntax => Err(error.into()),
+        _ => Err(denied()),
+    }
+}
+
+/// Returns the authzId of the client (RFC 4513 5.2.1.8), which is empty if it is anonymous.
+pub(super) fn authz_id(connection: &Connection) -> Vec<u8> {
+    let view = connection.latest();
+    match &connection.identity {
+        Identity::Anonymous => Vec::new(),
+        Identity::User { dn, .. } => format!("dn:{}", view.spelled(dn)).into(),
+        other => format!("dn:{}", view.dn_of_identity(other)).into(),
+    }
+}

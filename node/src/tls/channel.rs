@@ -1,0 +1,79 @@
+//! What a TLS handshake with an LDAP client has established.
+
+use std::sync::Arc;
+
+use bindery_model::dn::{Ava, Dn, Rdn};
+use sha2::{Digest, Sha256, Sha384, Sha512};
+use tokio_rustls::rustls::{CipherSuite, ProtocolVersion, ServerConnection};
+use x509_parser::oid_registry::{
+    OID_PKCS1_SHA384WITHRSA, OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA384, OID_SIG_ECDSA_WITH_SHA512,
+};
+use x509_parser::parse_x509_certificate;
+
+#[derive(Debug, Clone)]
+pub struct Channel {
+    /// The length of the cipher's key.
+    pub key_bits: u32,
+    /// The subject of the client's certificate, which the handshake has verified.
+    pub subject: Option<Dn>,
+    certificate_hash: Arc<[u8]>,
+    /// Only TLS 1.3 makes this unique to the connection.
+    exported: Option<[u8; 32]>,
+}
+
+impl Channel {
+    pub(super) fn new(connection: &ServerConnection, certificate_hash: Arc<[u8]>) -> Channel {
+        let is_short = matches!(
+            connection.negotiated_cipher_suite().map(|suite| suite.suite()),
+            None | Some(
+                CipherSuite::TLS13_AES_128_GCM_SHA256
+                    | CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+                    | CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
+            )
+        );
+        let exported = connection.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None).ok();
+        Channel {
+            key_bits: if is_short { 128 } else { 256 },
+            subject: connection.peer_certificates().and_then(|chain| subject(chain.first()?)),
+            certificate_hash,
+            exported: exported.filter(|_| connection.protocol_version() == Some(ProtocolVersion::TLSv1_3)),
+        }
+    }
+
+    /// Returns the data of the channel binding with this name (RFC 5929 4, RFC 9266).
+    pub fn binding(&self, name: &str) -> Option<Vec<u8>> {
+        match name {
+            "tls-server-end-point" => Some(self.certificate_hash.to_vec()),
+            "tls-exporter" => self.exported.map(Vec::from),
+            // libldap gives every binding this name, and puts the real one before the data.
+            "ldap" => Some([b"tls-server-end-point:", &self.certificate_hash[..]].concat()),
+            _ => None,
+        }
+    }
+}
+
+/// Returns `None` if the subject is empty or has a value that is not text.
+fn subject(certificate: &[u8]) -> Option<Dn> {
+    let (_, certificate) = parse_x509_certificate(certificate).ok()?;
+    let mut rdns = Vec::new();
+    for rdn in certificate.subject().iter_rdn() {
+        let avas = rdn.iter().map(|own| Some(Ava::new(own.attr_type().to_id_string(), own.as_str().ok()?)));
+        rdns.push(Rdn::new(avas.collect::<Option<_>>()?).ok()?);
+    }
+    // A certificate lists the root first.
+    rdns.reverse();
+    Dn::new(rdns).ok().filter(|dn| !dn.is_root())
+}
+
+/// Hashes a certificate with the digest of its signature, but at least SHA-256 (RFC 5929 4.1).
+pub(super) fn certificate_hash(certificate: &[u8]) -> Vec<u8> {
+    match parse_x509_certificate(certificate).map(|(_, own)| own.signature_algorithm.algorithm) {
+        Ok(oid) if oid == OID_PKCS1_SHA384WITHRSA || oid == OID_SIG_ECDSA_WITH_SHA384 => {
+            Sha384::digest(certificate).to_vec()
+        }
+        Ok(oid) if oid == OID_PKCS1_SHA512WITHRSA || oid == OID_SIG_ECDSA_WITH_SHA512 => {
+            Sha512::digest(certificate).to_vec()
+        }
+        _ => Sha256::digest(certificate).to_vec(),
+    }
+}

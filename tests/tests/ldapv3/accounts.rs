@@ -1,0 +1,90 @@
+//! Passwords and policies that behave as in slapd.
+
+use bindery_tests::client::{Asked, Client, search};
+use bindery_tests::process::{ClusterOptions, Node, SUFFIX};
+use bindery_tests::support::{TOP, dn, file, loaded, login, people, person, set_policy, single, with_tls};
+use bindery_wire::oid::control;
+
+use crate::logins::change_password;
+use crate::support::{PATIENCE, admin, replace, set, set_rules, values};
+
+fn bind(node: &Node, uid: &str, password: &str) -> u32 {
+    Client::connect(node.ldap).unwrap().bind(&dn(uid), password).unwrap().code
+}
+
+#[test]
+fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password() {
+    let mut remote = loaded(ClusterOptions { nodes: 1, ..with_tls() }, &people(1));
+    let (ca, url) = (remote.certificates().join("ca.crt"), format!("ldaps://{}", remote.nodes[0].ldaps));
+    let extra = format!("[ldap.pass_through]\nurls = [{url:?}]\nname = \"uid=%u,{SUFFIX}\"\nca = {ca:?}");
+    let ldif = [TOP, &person("far", "{SASL}u0@EXAMPLE.COM"), &person("lost", "{SASL}nobody")].concat();
+    let cluster = loaded(ClusterOptions { extra, ..single() }, &ldif);
+    let node = &cluster.nodes[0];
+    set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 3\n");
+    let tries = [("far", "wrong"), ("far", "{SASL}u0@EXAMPLE.COM"), ("lost", "secret"), ("far", "secret")];
+    assert_eq!(tries.map(|(uid, password)| bind(node, uid, password)), [49, 49, 49, 0]);
+    assert_eq!(values(&mut admin(node), &dn("far"), "userPassword"), ["{SASL}u0@EXAMPLE.COM"]);
+    for (node, uid) in [(node, "far"), (&remote.nodes[0], "u0")] {
+        replace(&mut login(node, uid), &dn(uid), "userPassword", &["{SASL}other"]).unwrap().is(50);
+    }
+
+    assert!(!node.admin_ok(&["account", "show", &dn("far")]).contains("{SASL}"));
+
+    remote.nodes[0].kill();
+    assert_eq!([(); 4].map(|()| bind(node, "far", "secret")), [52; 4]);
+    remote.nodes[0].start();
+    remote.wait_ready(PATIENCE);
+    assert_eq!(bind(node, "far", "secret"), 0);
+}
+
+#[test]
+fn new_passwords_use_the_configured_scheme() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    for scheme in ["{SSHA}", "{SHA}", "{SMD5}", "{MD5}", "{CRYPT}", "{SHA256}", "{SSHA384}", "{SCRAM-SHA-256}"] {
+        set(node, "password.scheme", scheme);
+        change_password(&mut admin(node), &dn("u0"), "pässword").unwrap().ok();
+        assert!(values(&mut admin(node), &dn("u0"), "userPassword")[0].starts_with(scheme));
+        assert_eq!([bind(node, "u0", "pässword"), bind(node, "u0", "password")], [0, 49], "{scheme}");
+    }
+}
+
+#[test]
+fn only_a_reset_with_manage_forces_a_change_and_escapes_the_quality_rules() {
+    let cluster = loaded(single(), &people(3));
+    let node = &cluster.nodes[0];
+    set_policy(node, "pwdMustChange: TRUE\npwdCheckQuality: 2\npwdMinLength: 8\npwdInHistory: 3\n");
+    let rules = format!(
+        "access to attrs=userPassword by dn={} manage by users write by * auth\naccess to * by * read",
+        dn("u1")
+    );
+    node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
+    let reset = |uid, password| change_password(&mut login(node, uid), &dn("u0"), password).unwrap();
+    reset("u2", "short").is(19);
+    reset("u2", "long enough").ok();
+    assert!(values(&mut admin(node), &dn("u0"), "pwdReset").is_empty());
+    reset("u1", "secret").ok();
+    assert_eq!(values(&mut admin(node), &dn("u0"), "pwdReset"), ["TRUE"]);
+}
+
+#[test]
+fn an_account_that_never_logged_in_is_idle_since_its_creation() {
+    let cluster = loaded(single(), &people(2));
+    let node = &cluster.nodes[0];
+    set_policy(node, "pwdLockout: TRUE\npwdMaxIdle: 86400\n");
+    set(node, "password.last_success", "3600");
+    let relax = [Asked::flag(control::RELAX_RULES)];
+    admin(node).with(&relax, |client| replace(client, &dn("u0"), "createTimestamp", &["20010203040506Z"])).ok();
+    assert_eq!([bind(node, "u0", "secret"), bind(node, "u1", "secret")], [49, 0]);
+}
+
+#[test]
+fn limits_apply_to_single_accounts_and_to_groups() {
+    let cluster = loaded(single(), &people(9));
+    let (node, group) = (&cluster.nodes[0], format!("cn=group,{SUFFIX}"));
+    admin(node).add(&group, &[("objectClass", &["groupOfNames"]), ("member", &[&dn("u1")])]).unwrap().ok();
+    set_rules(node, "access to * by * read");
+    set(node, "limits.rules", &format!("limits dn.exact={} size=2 limits group={group} size=4", dn("u0")));
+    let count = |uid| login(node, uid).search(&search(SUFFIX, "(uid=*)")).unwrap().entries.len();
+    assert_eq!(["u0", "u1", "u2"].map(count), [2, 4, 9]);
+}

@@ -1,0 +1,159 @@
+//! Sorted, paged and windowed searches return exactly the entries of the plain search.
+
+use std::cmp::Ordering;
+
+use bindery_tests::client::{Asked, Client, Entry, Found, Search, search};
+use bindery_tests::count::scaled;
+use bindery_tests::faulty_file::Rng;
+use bindery_tests::process::SUFFIX;
+use bindery_tests::support::{loaded, login, people};
+use bindery_wire::control::sort::SortResponse;
+use bindery_wire::control::virtual_list_view::{VlvResponse, VlvTarget};
+use bindery_wire::oid::control;
+
+use crate::support::{Site, admin, set, set_rules, sorted_by, window};
+
+fn in_order(found: &Found) -> Vec<String> {
+    found.entries.iter().map(|entry| entry.dn.clone()).collect()
+}
+
+fn position(found: &Found) -> (i32, i32) {
+    let response = VlvResponse::decode(found.outcome.control(control::VLV_RESPONSE)).unwrap();
+    (response.target_position, response.content_count)
+}
+
+pub fn sort(site: &mut Site<'_>) {
+    let people = site.people();
+    for (key, order) in [("sn", ["bob", "cy", "ann"]), ("-sn:caseExactOrderingMatch", ["cy", "ann", "bob"])] {
+        let found = site.admin.with(&[sorted_by(&[key])], |client| client.search(&people)).ok();
+        assert_eq!(in_order(&found), order.map(|cn| site.dn(cn)));
+    }
+    for (critical, code, entries) in [(true, 16, 0), (false, 0, 3)] {
+        let found = site.admin.with(&[Asked { critical, ..sorted_by(&["nope"]) }], |client| client.search(&people));
+        let response = SortResponse::decode(found.outcome.control(control::SORT_RESPONSE)).unwrap();
+        assert_eq!((found.outcome.code, response.result.0, found.entries.len()), (code, 16, entries));
+    }
+}
+
+pub fn virtual_list_view(site: &mut Site<'_>) {
+    let (people, asked) = (site.people(), [sorted_by(&["sn"]), window(0, 1, VlvTarget::GreaterOrEqual(b"B"))]);
+    let found = site.admin.with(&asked, |client| client.search(&people)).ok();
+    assert_eq!((in_order(&found), position(&found)), (vec![site.dn("cy"), site.dn("ann")], (2, 3)));
+    site.admin.with(&asked[1..], |client| client.search(&people)).outcome.is(76);
+}
+
+/// Returns what RFC 2891 sorts an entry by: its least value. An entry without one comes last.
+fn key_of(entry: &Entry, name: &str) -> (bool, Option<(i64, String)>) {
+    let key = |value: String| {
+        if name == "uidNumber" { (value.parse().unwrap(), String::new()) } else { (0, value.to_lowercase()) }
+    };
+    let least = entry.values(name).into_iter().map(key).min();
+    (least.is_none(), least)
+}
+
+fn compare(a: &Entry, b: &Entry, keys: &[&str]) -> Ordering {
+    let by_key = |key: &&str| {
+        let order = key_of(a, key.trim_start_matches('-')).cmp(&key_of(b, key.trim_start_matches('-')));
+        if key.starts_with('-') { order.reverse() } else { order }
+    };
+    keys.iter().map(by_key).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+}
+
+/// Returns entries with repeated, missing, long and multiple values.
+fn directory(rng: &mut Rng, count: usize) -> String {
+    let mut ldif = people(1);
+    for n in 0..count {
+        ldif += &format!("dn: cn=e{n},{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\nl: l{}\n", n % 7);
+        for name in ["sn", "title"] {
+            for nth in 0..[0, 1, 1, 1, 2][rng.below(5) as usize] {
+                let stem = ["a", "B", "c c", &"m".repeat(150)][rng.below(4) as usize].to_owned();
+                ldif += &format!("{name}: {stem}{}{nth}\n", rng.below(count as u64 / 8));
+            }
+        }
+        if rng.below(9) > 0 {
+            ldif += &format!("uidNumber: {}\n", rng.below(3000) as i64 - 1000);
+        }
+        ldif.push('\n');
+    }
+    ldif
+}
+
+/// Takes each page from another node.
+fn in_pages(clients: &mut [Client], query: &Search, sort: &[Asked], size: i32) -> Vec<String> {
+    let (mut dns, mut cookie) = (Vec::new(), Vec::new());
+    for turn in 0.. {
+        let page = query.clone().page(size, &cookie);
+        let found = clients[turn % clients.len()].with(sort, |client| client.search(&page)).ok();
+        assert!(found.entries.len() <= size as usize);
+        dns.extend(in_order(&found));
+        cookie = found.cookie.unwrap();
+        if cookie.is_empty() {
+            break;
+        }
+    }
+    dns
+}
+
+fn check(clients: &mut [Client], rng: &mut Rng, filter: &str, keys: &[&str]) {
+    let (query, sort) = (search(SUFFIX, filter), [sorted_by(keys)]);
+    let plain = clients[0].search(&query).unwrap().ok();
+    let sorted = clients[1].with(&sort, |client| client.search(&query)).ok();
+    assert_eq!(sorted.dns(), plain.dns());
+    for pair in sorted.entries.windows(2) {
+        assert!(compare(&pair[0], &pair[1], keys).is_le(), "{pair:?}");
+    }
+    let (all, count) = (in_order(&sorted), sorted.entries.len());
+    let size = 1 + (count / 20 + rng.below(count as u64 / 2 + 1) as usize) as i32;
+    assert_eq!(in_pages(clients, &query, &sort, size), all);
+    assert_eq!(in_pages(&mut clients[..1], &query, &sort, size), all);
+    assert_eq!(in_pages(clients, &query, &[], size), in_order(&plain));
+    if count == 0 {
+        return;
+    }
+    let (before, after, at) = (rng.below(30) as usize, rng.below(30) as usize, rng.below(count as u64) as usize);
+    let mut expect = |target, at: usize| {
+        let asked = [sorted_by(keys), window(before as i32, after as i32, target)];
+        let found = clients[2].with(&asked, |client| client.search(&query)).ok();
+        assert_eq!(position(&found), (at as i32 + 1, count as i32));
+        assert_eq!(in_order(&found), all[at.saturating_sub(before)..count.min(at + after + 1)]);
+    };
+    expect(VlvTarget::Offset { offset: at as i32 + 1, content_count: 0 }, at);
+    if let [value] = &sorted.entries[at].values(keys[0].trim_start_matches('-'))[..] {
+        let first = sorted.entries.partition_point(|own| compare(own, &sorted.entries[at], &keys[..1]).is_lt());
+        expect(VlvTarget::GreaterOrEqual(value.as_bytes()), first);
+    }
+}
+
+#[test]
+fn sorted_paged_and_windowed_searches_agree_with_the_plain_search() {
+    let mut rng = Rng::new(crate::fuzz::seed());
+    let cluster = loaded(Default::default(), &directory(&mut rng, scaled(1500, 30_000)));
+    let node = &cluster.nodes[0];
+    // `title` has no index. The user can see neither all entries nor all keys.
+    for name in ["sn", "uidNumber", "l"] {
+        node.admin_ok(&["index", "add", name, "eq"]);
+    }
+    set(node, "limits.bound.entries", "unlimited");
+    let hidden = "access to filter=(l=l3) by * none\naccess to filter=(l=l4) attrs=sn,uidNumber by * none";
+    set_rules(node, &format!("{hidden}\naccess to attrs=title val.regex=^a by * none\naccess to * by * read"));
+    let mut admins: Vec<Client> = cluster.nodes.iter().map(admin).collect();
+    let mut users: Vec<Client> = cluster.nodes.iter().map(|node| login(node, "u0")).collect();
+    let filters = ["(&)", "(l=l4)", "(!(l=l1))", "(sn=b*)", "(|(uidNumber>=1500)(title=c*))", "(l=none)"];
+    let orders: [&[&str]; 8] = [
+        &["sn"],
+        &["-sn"],
+        &["title"],
+        &["-title", "sn"],
+        &["uidNumber"],
+        &["-uidNumber"],
+        &["l", "-uidNumber"],
+        &["sn", "title"],
+    ];
+    for keys in orders {
+        for round in 0..scaled(4, 12) {
+            let filter = filters[if round < 2 { 0 } else { rng.below(6) as usize }];
+            println!("{filter} by {keys:?}, round {round}");
+            check(if round % 2 == 0 { &mut admins } else { &mut users }, &mut rng, filter, keys);
+        }
+    }
+}

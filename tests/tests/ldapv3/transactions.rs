@@ -1,0 +1,169 @@
+//! Transactions (RFC 5805) change everything or nothing.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bindery_tests::client::{Asked, Client, Outcome, search};
+use bindery_tests::count::scaled;
+use bindery_tests::faulty_file::Rng;
+use bindery_tests::process::{SUFFIX, stop_equal};
+use bindery_tests::support::{dn, eventually, found, loaded, people, single};
+use bindery_wire::extended::{TransactionEnd, decode_transaction_end_response};
+use bindery_wire::oid::{control, extended};
+use bindery_wire::request::ChangeOperation::{Add, Increment};
+
+use crate::support::{PATIENCE, Site, admin, replace, values};
+
+/// Sends the updates of `work` in a transaction, and returns the result of its end.
+fn transaction(
+    client: &mut Client,
+    commit: bool,
+    work: impl FnOnce(&mut Client) -> io::Result<()>,
+) -> io::Result<Outcome> {
+    let started = client.extended(extended::TRANSACTION_START, None)?;
+    let identifier = started.value.ok_or_else(|| io::Error::other(started.diagnostic))?;
+    let asked = Asked::new(control::TRANSACTION, |out| out.extend(&identifier));
+    client.with(&[asked], |client| Ok(work(client)))?;
+    let mut value = Vec::new();
+    TransactionEnd { commit, identifier: &identifier }.write(&mut value);
+    client.extended(extended::TRANSACTION_END, Some(&value))
+}
+
+pub fn all_or_nothing(site: &mut Site<'_>) {
+    let (base, ann, bob) = (site.base.clone(), site.dn("ann"), site.dn("bob"));
+    let all = search(&base, "(&)").attributes(&["*", "+"]);
+    let updates = |client: &mut Client| {
+        client.add_person(&base, "new")?;
+        client.add_person(&format!("uid=new,{base}"), "child")?;
+        replace(client, &ann, "sn", &["Old"])?;
+        client.modify_dn(&bob, "cn=robert", true, None).map(drop)
+    };
+    let before = site.admin.search(&all).unwrap().ok().entries;
+    transaction(&mut site.admin, false, updates).unwrap().ok();
+    let refused = transaction(&mut site.admin, true, |client| updates(client).and(client.delete(&bob).map(drop)));
+    assert!(decode_transaction_end_response(&refused.unwrap().is(32).value.unwrap()).unwrap().is_some());
+    transaction(&mut site.login("ann"), true, updates).unwrap().is(50);
+    assert_eq!(site.admin.search(&all).unwrap().ok().entries, before);
+
+    transaction(&mut site.admin, true, updates).unwrap().ok();
+    assert_eq!(site.admin.search(&all).unwrap().ok().entries.len(), before.len() + 2);
+    assert_eq!([site.values("ann", "sn"), site.values("robert", "sn")], [["Old"], ["Abel"]]);
+    // The second part of a CSN is the index of the log entry.
+    let [first, second] = ["ann", "robert"].map(|cn| site.values(cn, "entryCSN").remove(0));
+    assert_eq!(first.split('#').nth(1).unwrap(), second.split('#').nth(1).unwrap());
+}
+
+#[test]
+fn a_refused_transaction_leaves_indexes_groups_and_the_history_alone() {
+    let cluster = loaded(single(), &people(3));
+    let (node, group) = (&cluster.nodes[0], format!("cn=group,{SUFFIX}"));
+    let mut client = admin(node);
+    client.add(&group, &[("objectClass", &["groupOfNames"]), ("member", &[&dn("u0"), &dn("u1")])]).unwrap().ok();
+    let updates = |client: &mut Client| {
+        client.modify_dn(&dn("u0"), "uid=renamed", true, None)?.ok();
+        client.delete(&dn("u1"))?.ok();
+        client.add_person(SUFFIX, "u1")?.ok();
+        replace(client, &dn("u2"), "description", &[&"x".repeat(300_000)])?.ok();
+        client.modify(&group, &[(Add, "member", &[&dn("u2")])]).map(drop)
+    };
+    let state = || (cluster.equal_dumps(), node.admin_ok(&["history", &group]), found(node, "(uid=renamed)"));
+    let before = state();
+    transaction(&mut client, true, |client| updates(client).and(client.add_person(SUFFIX, "u2").map(drop)))
+        .unwrap()
+        .is(68);
+    assert_eq!(state(), before);
+    transaction(&mut client, true, updates).unwrap().ok();
+    assert_eq!(values(&mut client, &group, "member"), [dn("renamed"), dn("u2")]);
+    assert!(values(&mut client, &dn("u1"), "memberOf").is_empty());
+    node.admin_ok(&["verify"]);
+}
+
+#[test]
+fn a_transaction_that_is_too_long_or_interrupted_by_a_bind_changes_nothing() {
+    let cluster = loaded(single(), &people(1));
+    let mut client = admin(&cluster.nodes[0]);
+    let add = |count| {
+        move |client: &mut Client| (0..count).try_for_each(|n| client.add_person(SUFFIX, &format!("t{n}")).map(drop))
+    };
+    transaction(&mut client, true, add(1001)).unwrap().is(11);
+    let rebind =
+        |client: &mut Client| add(1)(client).map(|()| client.with(&[], |own| own.bind(&dn("u0"), "secret"))).map(drop);
+    transaction(&mut client, true, rebind).unwrap().is(53);
+    assert_eq!(found(&cluster.nodes[0], "(uid=t*)"), Some(0));
+    transaction(&mut admin(&cluster.nodes[0]), true, add(1000)).unwrap().ok();
+    assert_eq!(found(&cluster.nodes[0], "(uid=t*)"), Some(1000));
+}
+
+/// Sends transactions of two adds and an increment until `stop`. Every other one ends with an
+/// update that must fail. Returns for each name whether it committed, if the client knows.
+fn write_until(stop: &AtomicBool, address: SocketAddr, prefix: usize) -> BTreeMap<String, Option<bool>> {
+    let (mut results, counter) = (BTreeMap::new(), format!("cn=counter,{SUFFIX}"));
+    while !stop.load(Ordering::Relaxed) {
+        let Ok(mut client) = Client::admin(address) else {
+            std::thread::sleep(Duration::from_millis(20));
+            continue;
+        };
+        while !stop.load(Ordering::Relaxed) {
+            let (name, is_doomed) = (format!("t{prefix}-{}", results.len()), results.len() % 2 == 1);
+            let ended = transaction(&mut client, true, |client| {
+                client.add_person(SUFFIX, &format!("{name}a"))?;
+                client.modify(&counter, &[(Increment, "uidNumber", &["1"])])?;
+                client.add_person(SUFFIX, &format!("{name}b"))?;
+                if is_doomed { client.delete(&dn("absent")).map(drop) } else { Ok(()) }
+            });
+            let is_committed = ended.as_ref().is_ok_and(|outcome| outcome.code == 0);
+            assert!(!(is_committed && is_doomed));
+            results.insert(name, (is_committed || is_doomed).then_some(is_committed));
+            if ended.is_err() {
+                break;
+            }
+        }
+    }
+    results
+}
+
+#[test]
+fn killing_the_leader_never_leaves_a_part_of_a_transaction() {
+    let counter = format!("cn=counter,{SUFFIX}");
+    let ldif = format!("dn: {counter}\nobjectClass: device\nobjectClass: extensibleObject\nuidNumber: 0\n");
+    let mut cluster = loaded(Default::default(), &(people(0) + &ldif));
+    eventually(&cluster.nodes[0], |node| {
+        node.admin_ok(&["status", "-o", "json"]).matches("\"voter\": true").count() == 3
+    });
+    let (stop, mut rng) = (AtomicBool::new(false), Rng::new(crate::fuzz::seed()));
+    let addresses: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.ldap).collect();
+    let results: BTreeMap<String, Option<bool>> = std::thread::scope(|scope| {
+        let stop = &stop;
+        let writers: Vec<_> = (0..6)
+            .map(|n| (addresses[n % 3], n))
+            .map(|(to, n)| scope.spawn(move || write_until(stop, to, n)))
+            .collect();
+        let killing = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            for _ in 0..scaled(3, 60) {
+                std::thread::sleep(Duration::from_millis(200 + rng.below(400)));
+                let leader = cluster.leader();
+                cluster.nodes[leader].kill();
+                cluster.nodes[leader].start();
+                cluster.wait_ready(PATIENCE);
+            }
+        }));
+        stop.store(true, Ordering::Relaxed);
+        killing.unwrap();
+        writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect()
+    });
+    let mut client = admin(&cluster.nodes[0]);
+    // Whatever is still on its way comes before this write.
+    replace(&mut client, &counter, "description", &["end"]).unwrap().ok();
+    let present = client.search(&search(SUFFIX, "(uid=t*)").attributes(&["1.1"])).unwrap().ok().dns();
+    for (name, is_committed) in &results {
+        let [a, b] = ["a", "b"].map(|part| present.binary_search(&dn(&format!("{name}{part}"))).is_ok());
+        assert!(a == b && is_committed.is_none_or(|known| known == a), "{name}: {is_committed:?}, {a}, {b}");
+    }
+    assert!(present.len() > 10);
+    assert_eq!(values(&mut client, &counter, "uidNumber"), [(present.len() / 2).to_string()]);
+    cluster.equal_dumps();
+    stop_equal(&mut cluster.nodes);
+}
