@@ -1,0 +1,1 @@
+"""The cases of tests/ldap-utils, and the code that runs them."""

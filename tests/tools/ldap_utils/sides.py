@@ -1,0 +1,236 @@
+"""Runs cases against one kind of server, and puts the entries back after each."""
+
+import shlex
+import subprocess
+from dataclasses import dataclass, field
+from typing import Sequence
+
+from servers import ENVIRONMENT, Broken, Cluster, Server, Slapd
+
+from .case import ADMIN, Case, Setup, Step, delete, search, write
+from .data import ENTRIES, GROUP_ENTRIES, PASSWORD, SUFFIX
+from .output import normalised
+
+STEP_TIMEOUT_S = 20
+# The lines of each entry, by DN.
+Entries = dict[str, set[str]]
+
+
+@dataclass
+class Answer:
+    """What a server did in one case."""
+
+    lines: list[str] = field(default_factory=list)
+    statuses: list[int] = field(default_factory=list)
+    # The output as it was, for people.
+    raw: str = ""
+
+
+def parsed(ldif: str) -> Entries:
+    records = (record.splitlines() for record in ldif.split("\n\n") if record.strip())
+    return {lines[0].removeprefix("dn: "): set(lines[1:]) for lines in records}
+
+
+SOURCES = {dn: ldif for ldif in ENTRIES + GROUP_ENTRIES for dn in parsed(ldif)}
+
+
+def changes(before: Entries, after: Entries) -> list[str]:
+    lines = [f"deleted {dn}" for dn in before.keys() - after.keys()]
+    for dn, now in after.items():
+        earlier = before.get(dn, set())
+        lines += [f"{dn} gained {line}" for line in now - earlier]
+        lines += [f"{dn} lost {line}" for line in earlier - now]
+    return sorted(lines)
+
+
+def repairs(found: Entries, wanted: Entries) -> str:
+    """Returns the LDIF that turns one state into the other."""
+    ldif = "".join(map(delete, sorted(found.keys() - wanted.keys(), key=len, reverse=True)))
+    ldif += "".join(source for dn, source in SOURCES.items() if dn not in found)
+    for dn in wanted.keys() & found.keys():
+        if names := {line.partition(":")[0] for line in found[dn] ^ wanted[dn]}:
+            ldif += f"dn: {dn}\nchangetype: modify\n"
+            for name in names:
+                values = [line for line in SOURCES[dn].splitlines() if line.startswith(f"{name}:")]
+                ldif += "\n".join([f"replace: {name}", *values, "-\n"])
+            ldif += "\n"
+    return ldif
+
+
+class Side:
+    def __init__(self, servers: Sequence[Server]) -> None:
+        self.servers = servers
+        self.setup: Setup | None = None
+        self.start_state: Entries = {}
+
+    def start(self) -> None:
+        raise NotImplementedError
+
+    def configure(self, setup: Setup) -> None:
+        raise NotImplementedError
+
+    def check(self) -> None:
+        """Deals with a server that has crashed."""
+        raise NotImplementedError
+
+    def rules(self, setup: Setup) -> str:
+        lines: list[str] = []
+        for line in setup.rules.strip().splitlines():
+            lines += dict.fromkeys(self.filled(line, server) for server in self.servers)
+        return "\n".join(lines) + "\n"
+
+    @staticmethod
+    def filled(text: str, server: Server) -> str:
+        for name in ("ldap", "ldaps", "ldapi", "socket", "port"):
+            text = text.replace(f"{{{name}}}", str(getattr(server, name)))
+        return text.replace("{certs}", str(server.site.authority.folder))
+
+    def call(self, step: Step, server: Server) -> tuple[int, str]:
+        client = [self.filled(word, server) for word in shlex.split(step.client)]
+        command = [step.tool, "-o", "ldif-wrap=no", *client, *step.arguments]
+        errors = subprocess.PIPE
+        if "-c" in step.arguments and step.writes:
+            # Line buffering keeps each error next to the request that caused it.
+            command, errors = ["stdbuf", "-oL", *command], subprocess.STDOUT
+        try:
+            done = subprocess.run(
+                command,
+                input=step.feed.encode(),
+                stdout=subprocess.PIPE,
+                stderr=errors,
+                timeout=STEP_TIMEOUT_S,
+                env=ENVIRONMENT,
+            )
+        except subprocess.TimeoutExpired:
+            return -1, f"no answer within {STEP_TIMEOUT_S} s"
+        output = done.stdout + b"\n" + (done.stderr or b"")
+        return done.returncode, output.decode(errors="replace")
+
+    def must(self, step: Step) -> str:
+        status, output = self.call(step, self.servers[0])
+        if status:
+            raise Broken(f"{step.tool} on {self.servers[0].folder.name}:\n{step.feed}{output}")
+        return output
+
+    def state(self) -> Entries:
+        dump = search(f"-LLL -M -b {SUFFIX} (objectClass=*) * authzTo authzFrom", by=ADMIN)
+        return parsed(self.must(dump))
+
+    def run(self, case: Case, turn: int) -> Answer:
+        if case.setup != self.setup:
+            self.configure(case.setup)
+            self.setup = case.setup
+        if not self.start_state:
+            self.start_state = self.state()
+        # Even turns go to the leader, odd ones to a follower.
+        server, answer = self.servers[turn % 2 % len(self.servers)], Answer()
+        for step in case.steps:
+            status, output = self.call(step, server)
+            command = f"$ {step.tool} {step.client} {shlex.join(step.arguments)}"[:300]
+            answer.lines += [command, *normalised(output, step.ordered), f"exit status {status}"]
+            answer.statuses.append(status)
+            answer.raw += f"{command}\n{step.feed[:2000]}{output[:20000]}exit status {status}\n"
+        self.check()
+        if any(step.writes for step in case.steps):
+            found = self.state()
+            changed = normalised("\n".join(changes(self.start_state, found)), True)
+            answer.lines += changed or ["nothing has changed"]
+            answer.raw += "\n".join(changed)
+            self.restore(found)
+        return answer
+
+    def restore(self, found: Entries) -> None:
+        # A repair can have side effects: deleting an entry removes it from its groups.
+        for _ in range(3):
+            if not (ldif := repairs(found, self.start_state)):
+                return
+            self.must(write(ldif, "-M"))
+            if "changetype: delete" not in ldif and "userPassword" not in ldif:
+                return
+            found = self.state()
+            for dn in found.keys() & parsed(ldif).keys():
+                # The same password has a new salt now.
+                if "userPassword" in ldif:
+                    kept = {line for line in self.start_state[dn] if "userPassword" not in line}
+                    self.start_state[dn] = kept | {s for s in found[dn] if "userPassword" in s}
+        raise Broken(f"the entries cannot be restored:\n{ldif}")
+
+
+class SlapdSide(Side):
+    OVERLAYS = ["sssvlv", "deref", "ppolicy", "memberof"]
+
+    def __init__(self, slapd: Slapd) -> None:
+        super().__init__([slapd])
+        self.slapd = slapd
+
+    def start(self) -> None:
+        self.write_config(Setup())
+        self.slapd.load("".join(ENTRIES))
+        self.slapd.restart()
+        self.must(write("".join(GROUP_ENTRIES)))
+
+    def write_config(self, setup: Setup) -> None:
+        general = [
+            f"authz-policy {setup.policy}",
+            setup.mappings,
+            "sasl-cbinding tls-endpoint",
+            "sasl-secprops noplain" + ("" if "ANONYMOUS" in setup.mechanisms else ",noanonymous"),
+        ]
+        database = f"add_content_acl {'on' if setup.add_content else 'off'}\n{self.rules(setup)}"
+        self.slapd.configure(self.OVERLAYS, "\n".join(general), database)
+        with self.slapd.config.open("a") as config:
+            config.write("memberof-refint true\n")
+
+    def configure(self, setup: Setup) -> None:
+        self.write_config(setup)
+        self.slapd.restart()
+
+    def check(self) -> None:
+        # The case shows the crash as a lost connection.
+        if not self.slapd.is_running():
+            self.slapd.restart()
+
+
+class BinderySide(Side):
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster.nodes)
+        self.cluster = cluster
+        self.settings: dict[str, str] = {}
+
+    def start(self) -> None:
+        self.cluster.start()
+        self.set(
+            {
+                "password.scheme": "{SSHA}",
+                "password.throttle": "off",
+                "names.escape": "hex",
+                "sasl.unmapped": "users",
+            }
+        )
+        # Most commands bind as the administrator, and Argon2 would take most of the time.
+        self.cluster.admin("passwd", "--admin", "--new-password-file", "-", feed=PASSWORD)
+        self.set({"password.scheme": "{SCRAM-SHA-256}"})
+        self.cluster.admin("load", "--existing", "replace", "-", feed="".join(SOURCES.values()))
+
+    def set(self, settings: dict[str, str]) -> None:
+        for name, value in settings.items():
+            if self.settings.get(name) != value:
+                self.cluster.admin("config", "set", name, value)
+                self.settings[name] = value
+
+    def configure(self, setup: Setup) -> None:
+        # slapd offers the variant with channel binding by itself.
+        mechanisms = setup.mechanisms.replace("SCRAM-SHA-256", "SCRAM-SHA-256 SCRAM-SHA-256-PLUS")
+        self.set(
+            {
+                "authz.policy": setup.policy,
+                "authz.regexp": setup.mappings,
+                "sasl.mechanisms": mechanisms,
+                "access.add_content": "on" if setup.add_content else "off",
+            }
+        )
+        if self.setup is None or setup.rules != self.setup.rules:
+            self.cluster.admin("access", "set", "--force", "-", feed=self.rules(setup))
+
+    def check(self) -> None:
+        self.cluster.check()
