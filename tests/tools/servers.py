@@ -9,6 +9,7 @@ import shutil
 import socket
 import subprocess
 import time
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -128,14 +129,14 @@ class Slapd(Server):
         self.config = folder / "slapd.conf"
         (folder / "data").mkdir()
 
-    def configure(self, overlays: list[str], general: str, database: str) -> None:
-        """Writes the configuration, which takes effect at the next start."""
+    def configure(self, overlays: Sequence[str], general: str, database: str) -> None:
+        """Writes the configuration for the next start. An overlay is a name and its options."""
         certificates = self.site.authority.folder
         schemas = ("core", "cosine", "inetorgperson", "nis", "dyngroup")
         lines = [
             *(f"include {self.SCHEMAS}/{name}.schema" for name in schemas),
             f"modulepath {self.MODULES}",
-            *(f"moduleload {name}" for name in ["back_mdb", *overlays]),
+            *(f"moduleload {each.split()[0]}" for each in ["back_mdb", *overlays]),
             f"TLSCACertificateFile {self.site.authority.cert}",
             f"TLSCertificateFile {certificates}/server.pem",
             f"TLSCertificateKeyFile {certificates}/server.key",
@@ -149,7 +150,7 @@ class Slapd(Server):
             f'rootdn "{self.site.admin}"',
             f"rootpw {self.site.password}",
             database,
-            *(f"overlay {name}" for name in overlays),
+            *(f"overlay {each}" for each in overlays),
         ]
         self.config.write_text("\n".join(lines) + "\n")
 

@@ -86,7 +86,7 @@ MEMBERS = Probe(
 OPTIONS = Probe(
     "description",
     ["uid=ada", "description;lang-de=geheim", "description;lang-en-gb=*", "description=public"],
-    [f"{ADA} description;lang-de:geheim", f"{ADA} description:public"],
+    [f"{ADA} description;lang-de:geheim"],
     [modify(BOB, f"add description{tag}: new") for tag in ("", ";lang-de", ";lang-en-us")],
 )
 
@@ -227,6 +227,9 @@ def options(case: Cases) -> None:
     names = ("description;lang-de", "description;lang-en-", "description;lang-")
     table(case, OPTIONS, "bob", {name: f"attrs={name} {rest}" for name in names})
     table(case, OPTIONS, "bob", {"only one language": "attrs=description;lang-de by users write"})
+    case.setup = Setup(f"{LOGINS}\naccess to attrs={names[0]} by * none\naccess to * by * read")
+    compare = run("ldapcompare", f"{ADA} description:public", 50, AS_BOB)
+    case("compare beside a hidden option", compare)
 
 
 def additions(case: Cases) -> None:

@@ -45,6 +45,7 @@ class Setup:
     policy: str = "none"
     mechanisms: str = "EXTERNAL PLAIN SCRAM-SHA-256"
     add_content: bool = False
+    limits: str = "limits anonymous size=500"
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ ADA, BOB, CYD, DAN, EVE, FAY, GUS = (
 LAPTOP = f"cn=laptop,{ADA}"
 DISK = f"cn=disk,{LAPTOP}"
 STAFF, BOARD, UNIQUE = (f"cn={name},{GROUPS}" for name in ("staff", "board", "unique"))
-PROXY = f"uid=proxy,{SERVICES}"
+PROXY, SAM = f"uid=proxy,{SERVICES}", f"uid=sam,{ACCOUNTS}"
 REMOTE = f"ou=remote,{LINKS}"
 # These names have no entry.
 NEW, NOBODY = f"cn=new,{PEOPLE}", f"uid=nobody,{PEOPLE}"
@@ -24,6 +24,7 @@ _SALT = b"salt"
 _DIGEST = hashlib.sha1(PASSWORD.encode() + _SALT).digest()
 # Binds with this hash cost next to nothing, even in a debug build.
 SSHA = "{SSHA}" + base64.b64encode(_DIGEST + _SALT).decode()
+_HASHED, _CLEAR = f"userPassword: {SSHA}", f"userPassword: {PASSWORD}"
 
 # The subjects of the client certificates.
 SUBJECTS = {
@@ -60,14 +61,13 @@ def account(name: str, *lines: str) -> str:
 
 def governed(name: str, policy: str, *lines: str) -> str:
     subentry = f"pwdPolicySubentry: cn={policy},{ACCOUNTS}"
-    return account(name, f"userPassword: {PASSWORD}", subentry, *lines)
+    return account(name, _CLEAR, subentry, *lines)
 
 
 def policy(name: str, *lines: str) -> str:
     return entry(f"cn={name},{ACCOUNTS}", "device pwdPolicy", "pwdAttribute: 2.5.4.35", *lines)
 
 
-_HASHED, _CLEAR = f"userPassword: {SSHA}", f"userPassword: {PASSWORD}"
 _LONG_AGO = "pwdChangedTime: 20200101000000Z"
 
 ENTRIES = [
@@ -91,7 +91,7 @@ ENTRIES = [
     person(GUS, "Gus de Morgan", 70, f"manager: {NOBODY}", "title: Analyst"),
     entry(LAPTOP, "device simpleSecurityObject", _HASHED, f"owner: {BOB}", "description: public"),
     entry(DISK, "device", "description: public"),
-    entry(PROXY, "account simpleSecurityObject", _CLEAR),
+    entry(PROXY, "account simpleSecurityObject", _HASHED),
     entry(REMOTE, "referral extensibleObject", "ref: ldap://ldap.invalid/ou=remote,dc=elsewhere"),
     # slapd needs passwords in clear text for SASL. Bindery hashes them as it loads them.
     account("sam", _CLEAR),

@@ -6,7 +6,7 @@ from .case import ADMIN, ANONYMOUS, AS_ADA, LDAPI, LDAPS, LOGINS, MAPPINGS, PLAI
 from .case import Cases, Setup, Step
 from .case import encoded, modify, read, run, simple, whoami, write
 from .data import ACCOUNTS, ADA, ADMIN_DN, BOARD, BOB, CYD, DAN, EVE, LAPTOP, NEW, NOBODY
-from .data import PASSWORD, PEOPLE, PROXY, SERVICES, STAFF, SUBJECTS, SUFFIX, UNIQUE, entry
+from .data import PASSWORD, PEOPLE, PROXY, SAM, SERVICES, STAFF, SUBJECTS, SUFFIX, UNIQUE, entry
 
 PROXIED = "2.16.840.1.113730.3.4.18"
 AS_PROXY = simple(PROXY)
@@ -64,7 +64,7 @@ def passwords(case: Cases) -> None:
     for mechanism, options in MECHANISMS.items():
         case.begin(mechanism)
         case("login", whoami(named(options)))
-        case("rights", read(f"uid=sam,{ACCOUNTS}", "userPassword", by=named(options)))
+        case("rights", read(SAM, "userPassword", by=named(options)))
         case("name in capitals", whoami(named(options, "SAM")))
         case("odd name and password", whoami(named(options, "odd name", "pä ss,=")))
         case("wrong password", whoami(named(options, password="wrong"), "", 49))
@@ -169,12 +169,12 @@ def proxying(case: Cases) -> None:
     case("no value", whoami(AS_PROXY, f"-e !{PROXIED}", 1))
     case("as the administrator", grant("dn.regex:.*"), acting_as(f"dn:{ADMIN_DN}"))
     case("as a locked account", grant("dn.regex:.*"), acting_as(f"dn:uid=locked,{ACCOUNTS}"))
-    clients = {name: named(options, "proxy") for name, options in MECHANISMS.items()}
-    for name, client in {**clients, "EXTERNAL": certified("proxy")}.items():
+    clients = {name: (SAM, named(options)) for name, options in MECHANISMS.items()}
+    for name, (dn, client) in {**clients, "EXTERNAL": (PROXY, certified("proxy"))}.items():
         case(
             f"-X with {name}",
-            *(everyone, whoami(client, f"-X dn:{ADA}"), whoami(client, "-X u:bob")),
-            *(whoami(client, "-X u:sam", 50), read(ADA, "-X u:ada telephoneNumber", by=client)),
+            *(grant(f"dn.children:{PEOPLE}", to=dn), whoami(client, f"-X dn:{ADA}")),
+            *(whoami(client, "-X u:usable", 50), read(ADA, "-X u:ada telephoneNumber", by=client)),
         )
     case("-X and the control", everyone, whoami(certified("proxy"), f"-X u:bob {as_ada}", ANY))
 
@@ -204,12 +204,14 @@ def value_forms(case: Cases) -> None:
             "URL of one level": f"ldap:///{parent}??one?(objectClass=*)",
             "URL of a base": f"ldap:///{dn}??base?(objectClass=*)",
             "URL without a filter": f"ldap:///{dn}",
+            "numbered, as slapcat writes it": f"{{0}}dn:{dn}",
             "several values": f"dn:{NOBODY} | dn:{dn}",
         }
 
     case.begin("authzTo", Setup(policy="to"))
     for name, value in forms(ADA, PEOPLE, "ada", STAFF).items():
         case(name, grant(value), *(acting_as(f"dn:{dn}") for dn in (ADA, CYD, LAPTOP)))
+    case("reading it back", grant(f"dn:{ADA}"), read(PROXY, "authzTo"))
     for name, value in {
         "invalid DN": "dn:nonsense",
         "unknown style": f"dn.nothing:{ADA}",

@@ -24,6 +24,8 @@ _MASKS = [
         (r"cookie=\S+", "cookie=COOKIE"),
         (r"expire=\d{6,}", "expire=YEARS"),
         (r"(userPassword)::? .*", r"\1: PASSWORD"),
+        # slapd numbers and respells these values. One case compares the rest.
+        (r"( gained authz(To|From)): .*", r"\1"),
         (r"(entryCSN): .*", r"\1: CSN"),
         # The cases write only times before 2021, and UUIDs that begin with zeros.
         (r"\b20(2[1-9]|[3-9]\d)\d{10}(\.\d+)?Z", "NOW"),
@@ -45,8 +47,8 @@ def _block(text: str) -> list[str]:
         runs = groupby(lines, lambda line: bool(re.match(r"(?!dn:|control:)[\w;-]+::? ", line)))
         return [line for are_values, run in runs for line in (sorted(run) if are_values else run)]
     for number, line in enumerate(lines):
-        if line.startswith("dn:"):
-            # What comes before the DN is a comment with a friendly form of it.
+        if line.startswith("dn:") and all(before.startswith("#") for before in lines[:number]):
+            # The comment before the DN is a friendly form of it.
             return [line, *sorted(map(_dereferenced, lines[number + 1 :]))]
     return lines
 

@@ -72,6 +72,10 @@ def sorting(case: Cases) -> None:
     case("no entries", search(f"-E !sss=uidNumber -E pr=2/noprompt -b {PEOPLE} (uid=nobody)"))
     case("size limit", listing("-E !sss=uidNumber -E pr=2/noprompt -z 5", 4))
 
+    case.begin("pr", Setup(limits="limits users size=4"))
+    for size, name in ((3, "within a page"), (2, "at the end of a page")):
+        case(f"size limit {name}", search(f"-E pr={size}/noprompt {EVERYONE} 1.1", 4, AS_BOB))
+
 
 def windows(case: Cases) -> None:
     def window(first: str, *later: str, keys: str = "uidNumber", status: int = 1) -> Step:

@@ -2,8 +2,9 @@
 
 import shlex
 import subprocess
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Sequence
 
 from servers import ENVIRONMENT, Broken, Cluster, Server, Slapd
 
@@ -69,10 +70,6 @@ class Side:
     def configure(self, setup: Setup) -> None:
         raise NotImplementedError
 
-    def check(self) -> None:
-        """Deals with a server that has crashed."""
-        raise NotImplementedError
-
     def rules(self, setup: Setup) -> str:
         lines: list[str] = []
         for line in setup.rules.strip().splitlines():
@@ -109,7 +106,8 @@ class Side:
     def must(self, step: Step) -> str:
         status, output = self.call(step, self.servers[0])
         if status:
-            raise Broken(f"{step.tool} on {self.servers[0].folder.name}:\n{step.feed}{output}")
+            log = self.servers[0].log
+            raise Broken(f"{step.tool}:\n{step.feed}{output}{log}:\n{log.read_text()[-1000:]}")
         return output
 
     def state(self) -> Entries:
@@ -130,7 +128,6 @@ class Side:
             answer.lines += [command, *normalised(output, step.ordered), f"exit status {status}"]
             answer.statuses.append(status)
             answer.raw += f"{command}\n{step.feed[:2000]}{output[:20000]}exit status {status}\n"
-        self.check()
         if any(step.writes for step in case.steps):
             found = self.state()
             changed = normalised("\n".join(changes(self.start_state, found)), True)
@@ -157,7 +154,8 @@ class Side:
 
 
 class SlapdSide(Side):
-    OVERLAYS = ["sssvlv", "deref", "ppolicy", "memberof"]
+    OVERLAYS = ("sssvlv\nsssvlv-max 16", "deref", "ppolicy", "memberof\nmemberof-refint true")
+    RETRIES = 3
 
     def __init__(self, slapd: Slapd) -> None:
         super().__init__([slapd])
@@ -174,21 +172,29 @@ class SlapdSide(Side):
             f"authz-policy {setup.policy}",
             setup.mappings,
             "sasl-cbinding tls-endpoint",
+            # With two threads, slapd ends a request before it starts the connection's next one.
+            # Otherwise the next page of a sorted search can find the previous one still busy.
+            "threads 2",
             "sasl-secprops noplain" + ("" if "ANONYMOUS" in setup.mechanisms else ",noanonymous"),
         ]
-        database = f"add_content_acl {'on' if setup.add_content else 'off'}\n{self.rules(setup)}"
-        self.slapd.configure(self.OVERLAYS, "\n".join(general), database)
-        with self.slapd.config.open("a") as config:
-            config.write("memberof-refint true\n")
+        content = f"add_content_acl {'on' if setup.add_content else 'off'}"
+        database = [content, setup.limits, self.rules(setup)]
+        self.slapd.configure(self.OVERLAYS, "\n".join(general), "\n".join(database))
 
     def configure(self, setup: Setup) -> None:
         self.write_config(setup)
         self.slapd.restart()
 
-    def check(self) -> None:
-        # The case shows the crash as a lost connection.
-        if not self.slapd.is_running():
+    def run(self, case: Case, turn: int) -> Answer:
+        # slapd 2.5 sometimes crashes while it cleans up after a transaction or a sorted search.
+        for _ in range(self.RETRIES):
+            with suppress(Broken):
+                answer = super().run(case, turn)
+                if not any("Can't contact LDAP server" in line for line in answer.lines):
+                    return answer
             self.slapd.restart()
+            self.restore(self.state())
+        return super().run(case, turn)
 
 
 class BinderySide(Side):
@@ -226,11 +232,15 @@ class BinderySide(Side):
                 "authz.policy": setup.policy,
                 "authz.regexp": setup.mappings,
                 "sasl.mechanisms": mechanisms,
+                "limits.rules": setup.limits,
                 "access.add_content": "on" if setup.add_content else "off",
             }
         )
         if self.setup is None or setup.rules != self.setup.rules:
             self.cluster.admin("access", "set", "--force", "-", feed=self.rules(setup))
 
-    def check(self) -> None:
-        self.cluster.check()
+    def run(self, case: Case, turn: int) -> Answer:
+        try:
+            return super().run(case, turn)
+        finally:
+            self.cluster.check()
