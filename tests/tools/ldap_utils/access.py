@@ -34,7 +34,6 @@ class Probe:
 
     def steps(self, client: str) -> list[Step]:
         filters = "".join(f"{each}\n" for each in self.filters)
-        # The first filter finds every entry that the rules are about.
         return [
             search(f"-c -f - -b {SUFFIX} (%s) {self.attributes}", None, client, filters),
             *(run("ldapcompare", each, None, client) for each in self.compares),
@@ -48,6 +47,13 @@ DESCRIPTIONS = Probe(
     [_SUBJECTS, "description=public"],
     [f"{ADA} description:public"],
     [modify(dn, "add description: new") for dn in (ADA, BOB, LAPTOP, STAFF)],
+)
+# For rules that treat all entries alike.
+ONE_ENTRY = Probe(
+    "description",
+    ["uid=ada", "description=secret plan"],
+    [f"{ADA} description:public"],
+    [modify(ADA, "add description: new")],
 )
 _VALUE_WRITES = [
     modify(ADA, "add description: Secret two"),
@@ -98,9 +104,7 @@ def table(
     for name, rule in rules.items():
         case.setup = Setup(f"{LOGINS}\naccess to {rule}\naccess to * by * read", policy=policy)
         for client in clients.split():
-            grants = [write(modify(ADA, "add authzFrom: *") + modify(BOB, "add authzFrom: *"))]
-            steps = probe.steps(CLIENTS[client])
-            case(f"{name}, {client}", *(grants if policy == "from" else []), *steps)
+            case(f"{name}, {client}", *probe.steps(CLIENTS[client]))
 
 
 def who(*clauses: str) -> dict[str, str]:
@@ -120,7 +124,7 @@ def connections(case: Cases) -> None:
         "sockurl.regex=^ldapi://",
         "transport_ssf=71",
     )
-    table(case, DESCRIPTIONS, "ada ldapi", addresses)
+    table(case, ONE_ENTRY, "ada ldapi", addresses)
     strangers = who(
         "peername.ip=192.0.2.0%255.255.255.0",
         "peername.ip=127.0.0.1{1}",
@@ -128,12 +132,12 @@ def connections(case: Cases) -> None:
         "sockname=IP=127.0.0.1:{port}",
         "sasl_ssf=1",
     )
-    table(case, DESCRIPTIONS, "ada", strangers)
-    table(case, DESCRIPTIONS, "ada ldaps ldapi", who("ssf=71", "ssf=128", "tls_ssf=1"))
-    table(case, DESCRIPTIONS, "ldaps starttls", who("tls_ssf=128", "sockurl.regex=^ldaps://"))
-    table(case, DESCRIPTIONS, "ldaps", who("ssf=512", "transport_ssf=1"))
-    table(case, DESCRIPTIONS, "ada ldaps", who("self ssf=128"))
-    table(case, DESCRIPTIONS, "anonymous ada", who("users peername.ip=127.0.0.1"))
+    table(case, ONE_ENTRY, "ada", strangers)
+    table(case, ONE_ENTRY, "ada ldaps ldapi", who("ssf=71", "ssf=128", "tls_ssf=1"))
+    table(case, ONE_ENTRY, "ldaps starttls", who("tls_ssf=128", "sockurl.regex=^ldaps://"))
+    table(case, ONE_ENTRY, "ldaps", who("ssf=512", "transport_ssf=1"))
+    table(case, ONE_ENTRY, "ada ldaps", who("self ssf=128"))
+    table(case, ONE_ENTRY, "anonymous ada", who("users peername.ip=127.0.0.1"))
 
 
 def values(case: Cases) -> None:
@@ -171,7 +175,7 @@ def own_names(case: Cases) -> None:
     case.begin("level")
     levels = who(*(f"self.level{{{level}}}" for level in (0, 1, -1, -2)))
     table(case, DESCRIPTIONS, "ada laptop", levels)
-    table(case, DESCRIPTIONS, "ada laptop", who(*(f'dn.level{{{n}}}="{SUFFIX}"' for n in (2, 3))))
+    table(case, ONE_ENTRY, "ada laptop", who(*(f'dn.level{{{n}}}="{SUFFIX}"' for n in (2, 3))))
 
 
 def sets(case: Cases) -> None:
@@ -218,7 +222,7 @@ def real_names(case: Cases) -> None:
     rules = who(f'realdn.exact="{BOB}"', "realself", "realdnattr=manager")
     rules |= who(f'dn.exact="{ADA}" realdn.subtree="{SERVICES}"')
     table(case, DESCRIPTIONS, "bob proxy-as-ada bob-as-ada", rules, "from")
-    table(case, DESCRIPTIONS, "anonymous ada-as-bob", who("realusers", "realanonymous"), "from")
+    table(case, ONE_ENTRY, "anonymous ada-as-bob", who("realusers", "realanonymous"), "from")
 
 
 def options(case: Cases) -> None:

@@ -46,6 +46,8 @@ class Setup:
     mechanisms: str = "EXTERNAL PLAIN SCRAM-SHA-256"
     add_content: bool = False
     limits: str = "limits anonymous size=500"
+    # What slapd needs beyond the overlays that all cases have.
+    overlays: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -68,6 +68,8 @@ def policy(name: str, *lines: str) -> str:
     return entry(f"cn={name},{ACCOUNTS}", "device pwdPolicy", "pwdAttribute: 2.5.4.35", *lines)
 
 
+# These grants have no effect unless a case sets a policy.
+_TO_PEOPLE, _FROM_ALL = f"authzTo: dn.children:{PEOPLE}", f"authzFrom: dn.subtree:{SUFFIX}"
 _LONG_AGO = "pwdChangedTime: 20200101000000Z"
 
 ENTRIES = [
@@ -78,11 +80,11 @@ ENTRIES = [
         *("mail: ada@example.com", "mail: lovelace@example.org", "title: Engineer", "ou: Research"),
         *("description: public", "description: Secret plan", "description;lang-de: Geheim"),
         *("description;lang-en-gb: colour", f"seeAlso: {STAFF}", f"seeAlso: {CYD}"),
-        "telephoneNumber: +1 555 0100",
+        *("telephoneNumber: +1 555 0100", _FROM_ALL),
     ),
     person(
         *(BOB, "Bob babbage", 20, _HASHED, f"manager: {CYD}", "mail: bob@example.com"),
-        *("title: Manager", "ou: Research", "ou: Sales", "description: public"),
+        *("title: Manager", "ou: Research", "ou: Sales", "description: public", _FROM_ALL),
     ),
     person(CYD, "Cyd Curie", 100000, _HASHED, "title: Director", "ou: Board"),
     person(DAN, "Dan Dirac", 999, _HASHED, f"manager: {BOB}", "title: engineer", "ou: Sales"),
@@ -91,10 +93,10 @@ ENTRIES = [
     person(GUS, "Gus de Morgan", 70, f"manager: {NOBODY}", "title: Analyst"),
     entry(LAPTOP, "device simpleSecurityObject", _HASHED, f"owner: {BOB}", "description: public"),
     entry(DISK, "device", "description: public"),
-    entry(PROXY, "account simpleSecurityObject", _HASHED),
+    entry(PROXY, "account simpleSecurityObject", _HASHED, _TO_PEOPLE),
     entry(REMOTE, "referral extensibleObject", "ref: ldap://ldap.invalid/ou=remote,dc=elsewhere"),
     # slapd needs passwords in clear text for SASL. Bindery hashes them as it loads them.
-    account("sam", _CLEAR),
+    account("sam", _CLEAR, _TO_PEOPLE),
     account("odd name", "userPassword:: " + base64.b64encode("pä ss,=".encode()).decode()),
     policy("lockout", "pwdLockout: TRUE", "pwdMaxFailure: 3"),
     policy("expiry", "pwdMaxAge: 86400"),

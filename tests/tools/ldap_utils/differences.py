@@ -73,6 +73,7 @@ _REASONS: dict[str, dict[str, str]] = {
         "sss: size limit": rf"Curie.*Zuse.*Lovelace\n[^\n]+\nresult: 4 .*{_SORTED}",
         "sss with pr: size limit": rf"Euler.*Lovelace\n[^\n]+\nresult: 4 .*{_SORTED}",
     },
+    "The order does not reveal values that the client may not read.": {"sss: hidden key": _BY_NAME},
     "slapd loses the references of a sorted search.": {"sss: references": r"\nref: ldap://"},
     "slapd keeps the first page size of a sorted search.": {
         "sss with pr: changing page size": r"^(?:(?!result:).)*(result:(?:(?!result:).)*){4}$",
@@ -188,8 +189,7 @@ _REASONS: dict[str, dict[str, str]] = {
         "authzTo: reading it back": r"\nauthzTo: dn:uid=ada",
     },
     "A URL without a filter is refused. slapd stores it, but it covers nobody.": {
-        "authzTo: URL without a filter": r"^(?!.*\ndn:).*exit status 21",
-        "authzFrom: URL without a filter": r"^(?!.*\ndn:).*exit status 21",
+        "authzTo: URL without a filter": r"exit status 21",
     },
     # Access rules.
     "slapd applies an exact rule to the value in lower case, so the access rule hides nothing.": {

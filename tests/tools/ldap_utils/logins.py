@@ -2,8 +2,8 @@
 
 import os
 
-from .case import ADMIN, ANONYMOUS, AS_ADA, LDAPI, LDAPS, LOGINS, MAPPINGS, PLAIN, STARTTLS
-from .case import Cases, Setup, Step
+from .case import ADMIN, ANONYMOUS, AS_ADA, AS_BOB, LDAPI, LDAPS, LOGINS, MAPPINGS, PLAIN
+from .case import STARTTLS, Cases, Setup, Step
 from .case import encoded, modify, read, run, simple, whoami, write
 from .data import ACCOUNTS, ADA, ADMIN_DN, BOARD, BOB, CYD, DAN, EVE, LAPTOP, NEW, NOBODY
 from .data import PASSWORD, PEOPLE, PROXY, SAM, SERVICES, STAFF, SUBJECTS, SUFFIX, UNIQUE, entry
@@ -128,14 +128,14 @@ def identity_control(case: Cases) -> None:
 
 
 def proxying(case: Cases) -> None:
-    everyone, as_ada = grant(f"dn.children:{PEOPLE}"), f"-e !authzid=dn:{ADA}"
+    as_ada = f"-e !authzid=dn:{ADA}"
     case.begin("authzid")
-    case("policy none", everyone, acting_as(f"dn:{ADA}", 1))
+    case("policy none", acting_as(f"dn:{ADA}", 1))
     case("policy none, administrator", acting_as(f"dn:{ADA}", ANY, ADMIN))
     case("policy none, oneself", acting_as(f"dn:{PROXY}"))
 
     case.begin("authzid", Setup(policy="to"))
-    case("not granted", acting_as(f"dn:{ADA}", 1), read(ADA, as_ada, 123, AS_PROXY))
+    case("not granted", acting_as(f"dn:{SAM}", 1), read(ADA, as_ada, 123, AS_BOB))
     case("administrator", acting_as(f"dn:{ADA}", 0, ADMIN), read(BOB, f"{as_ada} userPassword"))
     case("oneself", acting_as(f"dn:{PROXY}", 0))
     case("anonymous client", acting_as(f"dn:{ADA}", 1, ANONYMOUS))
@@ -149,38 +149,38 @@ def proxying(case: Cases) -> None:
         "invalid DN": "dn:nonsense",
         "no prefix": ADA,
     }.items():
-        case(name, everyone, acting_as(target))
-    case("search", everyone, read(ADA, f"{as_ada} telephoneNumber", by=AS_PROXY))
+        case(name, acting_as(target))
+    case("search", read(ADA, f"{as_ada} telephoneNumber", by=AS_PROXY))
     compare = f"{as_ada} {ADA} 'telephoneNumber:+1 555 0100'"
-    case("compare", everyone, run("ldapcompare", compare, 6, AS_PROXY))
+    case("compare", run("ldapcompare", compare, 6, AS_PROXY))
     change = modify(ADA, "add l: x")
-    case("modify", everyone, write(change, f"{as_ada} -e postread=modifiersName", by=AS_PROXY))
-    case("refused modify", everyone, write(modify(BOB, "add l: x"), as_ada, 50, AS_PROXY))
+    case("modify", write(change, f"{as_ada} -e postread=modifiersName", by=AS_PROXY))
+    case("refused modify", write(modify(BOB, "add l: x"), as_ada, 50, AS_PROXY))
     add, as_bob = entry(NEW, "person", "sn: New"), f"-e !authzid=dn:{BOB}"
-    case("add", everyone, write(add, as_bob, by=AS_PROXY), read(NEW, "creatorsName"))
-    case("delete", everyone, run("ldapdelete", f"{as_bob} uid=fay,{PEOPLE}", by=AS_PROXY))
+    case("add", write(add, as_bob, by=AS_PROXY), read(NEW, "creatorsName"))
+    case("delete", run("ldapdelete", f"{as_bob} uid=fay,{PEOPLE}", by=AS_PROXY))
     case(
         "ldappasswd",
-        *(everyone, run("ldappasswd", f"-e !authzid=dn:{DAN} -s another-one", by=AS_PROXY)),
+        run("ldappasswd", f"-e !authzid=dn:{DAN} -s another-one", by=AS_PROXY),
         *(whoami(simple(DAN, password="another-one")), whoami(AS_PROXY)),
     )
     value = encoded(f"dn:{ADA}".encode().hex())
-    case("not critical", everyone, whoami(AS_PROXY, f"-e {PROXIED}={value}", ANY))
+    case("not critical", whoami(AS_PROXY, f"-e {PROXIED}={value}", ANY))
     case("no value", whoami(AS_PROXY, f"-e !{PROXIED}", 1))
     case("as the administrator", grant("dn.regex:.*"), acting_as(f"dn:{ADMIN_DN}"))
     case("as a locked account", grant("dn.regex:.*"), acting_as(f"dn:uid=locked,{ACCOUNTS}"))
-    clients = {name: (SAM, named(options)) for name, options in MECHANISMS.items()}
-    for name, (dn, client) in {**clients, "EXTERNAL": (PROXY, certified("proxy"))}.items():
+    clients = {name: named(options) for name, options in MECHANISMS.items()}
+    for name, client in {**clients, "EXTERNAL": certified("proxy")}.items():
         case(
             f"-X with {name}",
-            *(grant(f"dn.children:{PEOPLE}", to=dn), whoami(client, f"-X dn:{ADA}")),
+            whoami(client, f"-X dn:{ADA}"),
             *(whoami(client, "-X u:usable", 50), read(ADA, "-X u:ada telephoneNumber", by=client)),
         )
-    case("-X and the control", everyone, whoami(certified("proxy"), f"-X u:bob {as_ada}", ANY))
+    case("-X and the control", whoami(certified("proxy"), f"-X u:bob {as_ada}", ANY))
 
     hidden = f"{LOGINS}\naccess to attrs=authzTo by * none\naccess to * by * read"
     case.setup = Setup(hidden, policy="to")
-    case("no auth on authzTo", everyone, acting_as(f"dn:{ADA}", 1))
+    case("no auth on authzTo", acting_as(f"dn:{ADA}", 1))
 
 
 def value_forms(case: Cases) -> None:
@@ -203,7 +203,6 @@ def value_forms(case: Cases) -> None:
             "URL": f"ldap:///{SUFFIX}??sub?(|(uid={uid})(sn=Curie))",
             "URL of one level": f"ldap:///{parent}??one?(objectClass=*)",
             "URL of a base": f"ldap:///{dn}??base?(objectClass=*)",
-            "URL without a filter": f"ldap:///{dn}",
             "numbered, as slapcat writes it": f"{{0}}dn:{dn}",
             "several values": f"dn:{NOBODY} | dn:{dn}",
         }
@@ -211,6 +210,7 @@ def value_forms(case: Cases) -> None:
     case.begin("authzTo", Setup(policy="to"))
     for name, value in forms(ADA, PEOPLE, "ada", STAFF).items():
         case(name, grant(value), *(acting_as(f"dn:{dn}") for dn in (ADA, CYD, LAPTOP)))
+    case("URL without a filter", grant(f"ldap:///{ADA}"))
     case("reading it back", grant(f"dn:{ADA}"), read(PROXY, "authzTo"))
     for name, value in {
         "invalid DN": "dn:nonsense",
@@ -226,12 +226,12 @@ def value_forms(case: Cases) -> None:
         case(name, grant(value, to=BOB, name="authzFrom"), *tries)
 
     grants = write(
-        modify(PROXY, f"add authzTo: dn:{ADA} | dn:{BOB}")
-        + "".join(modify(dn, f"add authzFrom: dn:{PROXY}") for dn in (BOB, DAN))
+        modify(PROXY, f"replace authzTo: dn:{CYD} | dn:{BOB}")
+        + modify(DAN, f"add authzFrom: dn:{PROXY}")
     )
     for policy in ("from", "to", "any", "all"):
         case.begin("authz-policy", Setup(policy=policy))
-        case(policy, grants, *(acting_as(f"dn:{dn}") for dn in (ADA, BOB, DAN, EVE)))
+        case(policy, grants, *(acting_as(f"dn:{dn}") for dn in (CYD, BOB, DAN, EVE)))
 
 
 def collect(case: Cases) -> None:

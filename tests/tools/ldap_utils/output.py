@@ -24,8 +24,6 @@ _MASKS = [
         (r"cookie=\S+", "cookie=COOKIE"),
         (r"expire=\d{6,}", "expire=YEARS"),
         (r"(userPassword)::? .*", r"\1: PASSWORD"),
-        # slapd numbers and respells these values. One case compares the rest.
-        (r"( gained authz(To|From)): .*", r"\1"),
         (r"(entryCSN): .*", r"\1: CSN"),
         # The cases write only times before 2021, and UUIDs that begin with zeros.
         (r"\b20(2[1-9]|[3-9]\d)\d{10}(\.\d+)?Z", "NOW"),

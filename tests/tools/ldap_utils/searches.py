@@ -63,6 +63,8 @@ def sorting(case: Cases) -> None:
     case("critical on a compare", run("ldapcompare", f"-e !{SORT}={key} {ADA} uid:ada", 12))
     case("ignored on a compare", run("ldapcompare", f"-e {SORT}={key} {ADA} uid:ada", 6))
     malformed(case, SORT)
+    case.setup = Setup(f"{LOGINS}\naccess to attrs=uidNumber by * none\naccess to * by * read")
+    case("hidden key", listing(f"-E !sss=uidNumber/{BY_NAME}"))
 
     case.begin("sss with pr")
     for size in (1, 3, 7, 100):

@@ -1,5 +1,6 @@
 """Runs cases against one kind of server, and puts the entries back after each."""
 
+import re
 import shlex
 import subprocess
 from collections.abc import Sequence
@@ -35,13 +36,18 @@ def parsed(ldif: str) -> Entries:
 SOURCES = {dn: ldif for ldif in ENTRIES + GROUP_ENTRIES for dn in parsed(ldif)}
 
 
+def passwords(lines: set[str]) -> set[str]:
+    return {line for line in lines if line.startswith("userPassword:")}
+
+
 def changes(before: Entries, after: Entries) -> list[str]:
     lines = [f"deleted {dn}" for dn in before.keys() - after.keys()]
     for dn, now in after.items():
         earlier = before.get(dn, set())
         lines += [f"{dn} gained {line}" for line in now - earlier]
         lines += [f"{dn} lost {line}" for line in earlier - now]
-    return sorted(lines)
+    # slapd numbers and respells grants, which one case shows. The others compare their effect.
+    return sorted(line for line in lines if not re.search(" (gained|lost) authz(To|From):", line))
 
 
 def repairs(found: Entries, wanted: Entries) -> str:
@@ -59,6 +65,8 @@ def repairs(found: Entries, wanted: Entries) -> str:
 
 
 class Side:
+    """One side of the comparison. The first of `servers` is the leader."""
+
     def __init__(self, servers: Sequence[Server]) -> None:
         self.servers = servers
         self.setup: Setup | None = None
@@ -99,7 +107,7 @@ class Side:
                 env=ENVIRONMENT,
             )
         except subprocess.TimeoutExpired:
-            return -1, f"no answer within {STEP_TIMEOUT_S} s"
+            raise Broken(f"{server.folder.name} did not answer in {STEP_TIMEOUT_S} s") from None
         output = done.stdout + b"\n" + (done.stderr or b"")
         return done.returncode, output.decode(errors="replace")
 
@@ -145,11 +153,11 @@ class Side:
             if "changetype: delete" not in ldif and "userPassword" not in ldif:
                 return
             found = self.state()
-            for dn in found.keys() & parsed(ldif).keys():
-                # The same password has a new salt now.
-                if "userPassword" in ldif:
-                    kept = {line for line in self.start_state[dn] if "userPassword" not in line}
-                    self.start_state[dn] = kept | {s for s in found[dn] if "userPassword" in s}
+            for dn, lines in parsed(ldif).items():
+                if passwords(lines):
+                    # The same password has a new salt now.
+                    self.start_state[dn] -= passwords(self.start_state[dn])
+                    self.start_state[dn] |= passwords(found[dn])
         raise Broken(f"the entries cannot be restored:\n{ldif}")
 
 
@@ -174,19 +182,21 @@ class SlapdSide(Side):
             "sasl-cbinding tls-endpoint",
             # With two threads, slapd ends a request before it starts the connection's next one.
             # Otherwise the next page of a sorted search can find the previous one still busy.
-            "threads 2",
+            # Cancel, however, must run beside the persistent search that it ends.
+            f"threads {8 if 'syncprov' in setup.overlays else 2}",
             "sasl-secprops noplain" + ("" if "ANONYMOUS" in setup.mechanisms else ",noanonymous"),
         ]
         content = f"add_content_acl {'on' if setup.add_content else 'off'}"
         database = [content, setup.limits, self.rules(setup)]
-        self.slapd.configure(self.OVERLAYS, "\n".join(general), "\n".join(database))
+        overlays = self.OVERLAYS + setup.overlays
+        self.slapd.configure(overlays, "\n".join(general), "\n".join(database))
 
     def configure(self, setup: Setup) -> None:
         self.write_config(setup)
         self.slapd.restart()
 
     def run(self, case: Case, turn: int) -> Answer:
-        # slapd 2.5 sometimes crashes while it cleans up after a transaction or a sorted search.
+        # slapd 2.5 crashes now and then. That says nothing about Bindery, so try again.
         for _ in range(self.RETRIES):
             with suppress(Broken):
                 answer = super().run(case, turn)
@@ -216,6 +226,8 @@ class BinderySide(Side):
         # Most commands bind as the administrator, and Argon2 would take most of the time.
         self.cluster.admin("passwd", "--admin", "--new-password-file", "-", feed=PASSWORD)
         self.set({"password.scheme": "{SCRAM-SHA-256}"})
+        # Sorting by uidNumber can use an index, and sorting by the other keys cannot.
+        self.cluster.admin("index", "add", "uidNumber", "eq,ordering")
         self.cluster.admin("load", "--existing", "replace", "-", feed="".join(SOURCES.values()))
 
     def set(self, settings: dict[str, str]) -> None:

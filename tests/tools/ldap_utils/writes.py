@@ -1,7 +1,7 @@
 """Changes with controls, transactions, and other extended operations."""
 
 from .case import ADMIN, ANONYMOUS, AS_ADA, AS_BOB, LOGINS, Cases, Setup, Step
-from .case import delete, encoded, modify, read, rename, run, simple, whoami, write
+from .case import delete, encoded, modify, read, rename, run, search, simple, whoami, write
 from .data import ADA, BOB, CYD, DAN, DISK, EVE, FAY, GROUPS, LAPTOP, NEW, NOBODY, PEOPLE
 from .data import SERVICES, STAFF, entry
 
@@ -208,6 +208,9 @@ def others(case: Cases) -> None:
     case("no value", run("ldapexop", "1.3.6.1.1.8", 1))
     case("garbage", run("ldapexop", f"1.3.6.1.1.8::{encoded('ffff01')}", 1))
     case("negative number", run("ldapexop", f"1.3.6.1.1.8::{encoded('3003 0201ff')}", 1))
+    # Only a search that never ends is sure to be running when the request to cancel it arrives.
+    case.setup = Setup(overlays=("syncprov",))
+    case("running search", search(f"-e !cancel -E !sync=rp -b {PEOPLE} (uid=nobody) 1.1", 255))
 
     case.begin("tree delete")
     case("subtree", run("ldapdelete", f"-e !{TREE_DELETE} {LAPTOP}", 12))
