@@ -13,6 +13,7 @@ from pathlib import Path
 os.environ["LDAPNOINIT"] = "1"
 
 import slapdtest
+from failures import report
 
 BINDERY, FAILURES = sys.argv[1:]
 START_SECONDS = 60
@@ -28,7 +29,6 @@ class Node(slapdtest.SlapdObject):
 
     def __init__(self) -> None:
         super().__init__()
-        self.cli_sasl_external = False
         self.folder = Path(self.testrundir)
         self.http = f"127.0.0.1:{self._avail_tcp_port()}"
 
@@ -45,6 +45,8 @@ class Node(slapdtest.SlapdObject):
             ldap.listen = ["ldap://{self.hostname}:{self.port}", "ldapi://{self.folder}/ldapi"]
             ldap.tls.cert = "{self.servercert}"
             ldap.tls.key = "{self.serverkey}"
+            ldap.tls.client_ca = "{self.cafile}"
+            ldap.tls.client_cert_optional = true
             grpc.listen = "127.0.0.1:{self._avail_tcp_port()}"
             http.listen = "{self.http}"
             bootstrap.suffix = "{self.suffix}"
@@ -67,6 +69,9 @@ class Node(slapdtest.SlapdObject):
             time.sleep(0.05)
         # Without rules, slapd lets everyone read.
         self.admin("access", "preset", "anonymous-read")
+        # As in the suite's configuration of slapd, the local user is the administrator.
+        local = f"gidNumber={os.getgid()}[+]uidNumber={os.getuid()},cn=peercred,cn=external,cn=auth"
+        self.admin("config", "set", "authz.regexp", f'authz-regexp "{local}" "{self.root_dn}"')
 
     def is_ready(self) -> bool:
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -87,31 +92,19 @@ class Node(slapdtest.SlapdObject):
         self.admin("schema", "add", str(path))
 
 
-def expected_failures() -> set[str]:
-    names = set()
-    for number, line in enumerate(Path(FAILURES).read_text().splitlines(), 1):
-        if line and not line.startswith("#"):
-            name, _, reason = line.partition(": ")
-            if not reason.strip():
-                sys.exit(f"{FAILURES}, line {number}: write TEST: REASON")
-            names.add(name)
-    return names
-
-
 def patch(name: str, old: str, new: str) -> None:
     path = Path("Tests", name)
     path.write_bytes(path.read_bytes().replace(old.encode(), new.encode()))
 
 
 def main() -> int:
-    expected = expected_failures()
     slapdtest.SlapdObject = slapdtest.SlapdTestCase.server_class = Node
     # The sync tests expect to read back the password that they add. Bindery keeps only hashes.
     patch("t_ldap_syncrepl.py", "userPassword: %(rootpw)s", f"userPassword: {HASH}")
     patch("t_ldap_syncrepl.py", "[b'password']", f"[b'{HASH}']")
-    # This test ignores the answer to Cancel, and would wait forever after a refusal.
-    cancel = "SimpleLDAPObject.cancel(self, self.search_id)"
-    patch("t_ldap_syncrepl.py", cancel, f"self.result({cancel})")
+    # slapd lowers the case of a name that a client has logged in with through SASL.
+    patch("t_ldapobject.py", "self.server.root_dn.lower()", "self.server.root_dn")
+    patch("t_ldapobject.py", "authz_id.lower()", "authz_id")
     result = unittest.TestResult()
     # Some tests assume that port 42 is closed. Give them a port that is ours and never listens.
     with socket.socket() as closed:
@@ -121,12 +114,7 @@ def main() -> int:
         unittest.defaultTestLoader.discover("Tests", pattern="t_*.py").run(result)
 
     failed = {test.id(): why for test, why in result.failures + result.errors + result.skipped}
-    for name in sorted(failed.keys() - expected):
-        print(f"FAILED {name}\n{failed[name]}")
-    for name in sorted(expected - failed.keys()):
-        print(f"{name} no longer fails: remove it from {FAILURES}")
-    print(f"python-ldap: {result.testsRun} tests, {len(failed)} failures, {len(expected)} listed")
-    return int(failed.keys() != expected)
+    return report("python-ldap", result.testsRun, failed, FAILURES)
 
 
 if __name__ == "__main__":
