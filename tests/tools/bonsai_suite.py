@@ -48,6 +48,8 @@ DELAY = """
 @contextmanager
 def network_delay(delay):
     os.kill({pid}, {stop})
+    # Some threads go on for a moment, which can be enough to answer.
+    os.waitpid({pid}, os.WUNTRACED)
     try:
         yield
     finally:
