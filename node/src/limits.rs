@@ -39,9 +39,13 @@ pub const PASS_THROUGH_TIMEOUT: Duration = Duration::from_secs(4);
 pub const VALUES_PER_REQUEST: usize = 400_000;
 
 /// The maximum number of LDAP connections. Each costs a task, a socket and its buffers
-/// ([`READ_BUFFER_BYTES`] when idle).
-pub const CONNECTIONS: usize = 4096;
-/// The read buffer of an idle connection. It grows to fit a message and shrinks afterwards.
+/// ([`IDLE_BUFFER_BYTES`] when idle).
+pub const CONNECTIONS: usize = 65_536;
+/// At most this many connections may hold large buffers. The others are lean: see `ldap::slots`.
+pub const CONNECTIONS_BUDGETED: usize = 4096;
+/// The read buffer of an idle connection. Most requests that end a pause fit.
+pub const IDLE_BUFFER_BYTES: usize = 256;
+/// The read buffer of an active connection. It grows to fit a message and shrinks afterwards.
 pub const READ_BUFFER_BYTES: usize = 4 << 10;
 /// The largest message that is received without reserving memory first. The threshold for
 /// responses is [`SEARCH_SLICE_BYTES`]. See `ldap::large`.
@@ -62,6 +66,8 @@ pub const TLS_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub const HANDSHAKE: Duration = Duration::from_secs(10);
 /// The idle timeout of an anonymous connection.
 pub const IDLE_ANONYMOUS: Duration = Duration::from_secs(15 * 60);
+/// A connection counts as idle after one or two of these intervals without input.
+pub const ACTIVITY_TICK: Duration = Duration::from_millis(250);
 /// An anonymous connection that has been idle for this long may be evicted to admit another.
 pub const EVICTABLE_AFTER: Duration = Duration::from_secs(1);
 /// Like [`EVICTABLE_AFTER`], for a bound connection. Its client is expected to reconnect.

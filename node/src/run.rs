@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use crate::admin::{self, AdminParts};
 use crate::config::Config;
 use crate::host::lock::{self, LockError};
+use crate::host::memory::connection_bytes;
 use crate::host::{descriptors, work_folder};
 use crate::ldap::{self, Server, ServerParts};
 use crate::limits;
@@ -129,8 +130,8 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     let reads = Reads::new(cluster.clone(), directory.clone());
     let writes = Writes::new(cluster.clone(), &config.name, &*randomness);
     let activity = Arc::new(Activity::default());
-    let connections =
-        descriptors::connections(descriptors).min(config.budget.connections_max(certificates.ldap.is_some()));
+    let capacity = connection_capacity(&config, descriptors, certificates.ldap.is_some());
+    let connections = capacity.budgeted + capacity.lean;
 
     let (stop, stopped) = watch::channel(false);
     let mut tasks: Vec<JoinHandle<()>> = Vec::new();
@@ -154,7 +155,7 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
         writes: writes.impatient(),
         passwords,
         activity: activity.clone(),
-        connections,
+        connections: capacity,
         large_messages_bytes: config.budget.large_messages_bytes(),
         unsent_bytes: config.budget.unsent_bytes(),
         held_bytes: config.budget.held_bytes(),
@@ -319,4 +320,12 @@ fn stopped_early(fetcher: &Fetcher) -> Result<(), RunError> {
     fetcher.stop();
     tracing::info!("stopped during startup");
     Ok(())
+}
+
+/// Returns how many LDAP connections the memory and the open files allow.
+fn connection_capacity(config: &Config, descriptors: u64, tls: bool) -> ldap::Capacity {
+    let budgeted = config.budget.connections_max(tls);
+    let all = descriptors::connections(descriptors).min(budgeted + config.budget.lean_connections_max(tls));
+    let budgeted = budgeted.min(limits::CONNECTIONS_BUDGETED).min(all);
+    ldap::Capacity { budgeted, lean: all - budgeted, bytes_each: connection_bytes(tls) as usize }
 }

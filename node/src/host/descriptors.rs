@@ -25,7 +25,7 @@ pub fn raise() -> u64 {
 
 /// Returns how many LDAP connections the node can accept without using its reserve.
 pub fn connections(descriptors: u64) -> usize {
-    let wanted = limits::CONNECTIONS as u64;
+    let wanted = limits::CONNECTIONS_BUDGETED as u64;
     let possible = descriptors.saturating_sub(RESERVE).max(CONNECTIONS_MIN);
     if possible < wanted {
         tracing::warn!(
@@ -35,7 +35,7 @@ pub fn connections(descriptors: u64) -> usize {
             wanted + RESERVE
         );
     }
-    possible.min(wanted) as usize
+    possible.min(limits::CONNECTIONS as u64) as usize
 }
 
 #[cfg(test)]

@@ -35,10 +35,13 @@ const PASSWORD_HASH_SLOTS_MAX: u64 = 16;
 const CONNECTIONS_MAX_BYTES: u64 = 1024 * MIB;
 const COMMANDS_MAX_BYTES: u64 = 256 * MIB;
 
-/// The task and buffers of an idle connection. Measured with 2,000 connections: 8.9 KiB each, or
-/// 17 KiB with TLS.
+/// The task and buffers of a connection that sends small requests, and what TLS adds to them.
 const CONNECTION_BYTES: u64 = 10 * KIB;
 const TLS_BYTES: u64 = 10 * KIB;
+
+/// Connections borrow up to three fifths of the arena above this size. The smallest node has
+/// nothing to lend them.
+const ARENA_KEPT_BYTES: u64 = 48 * MIB;
 
 /// Caps on the shares of the command budget. Larger shares would bring no benefit.
 const LOG_TAIL_MAX_BYTES: u64 = 16 * MIB;
@@ -47,6 +50,11 @@ const INSTALL_ARENA_MAX_BYTES: u64 = 64 * MIB;
 
 /// The ratio of the arena's size to that of its frame descriptors and page table.
 const TABLES_DIVISOR: u64 = 32;
+
+/// Returns the memory of one idle LDAP connection.
+pub fn connection_bytes(tls: bool) -> u64 {
+    CONNECTION_BYTES + if tls { TLS_BYTES } else { 0 }
+}
 
 /// The memory limit of each part of the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,8 +102,13 @@ impl Budget {
     /// memory, but the two rarely peak together. If they do, the excess counts towards the 10 %
     /// margin.
     pub fn connections_max(&self, tls: bool) -> usize {
-        let each = CONNECTION_BYTES + if tls { TLS_BYTES } else { 0 };
-        usize::try_from(self.connections_bytes / each).unwrap_or(usize::MAX)
+        usize::try_from(self.connections_bytes / connection_bytes(tls)).unwrap_or(usize::MAX)
+    }
+
+    /// Returns how many further connections can borrow their memory from the page cache.
+    pub fn lean_connections_max(&self, tls: bool) -> usize {
+        let bytes = self.arena_bytes.saturating_sub(ARENA_KEPT_BYTES) / 5 * 3;
+        usize::try_from(bytes / connection_bytes(tls)).unwrap_or(usize::MAX)
     }
 
     /// Returns the budget for large messages: that of connections and commands, minus the log

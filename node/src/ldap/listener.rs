@@ -102,9 +102,10 @@ pub fn serve(
 
 async fn accept_loop(server: Arc<Server>, listening: Listening, mut stop: watch::Receiver<bool>) {
     loop {
-        let admit =
-            async { (accept::patiently("LDAP", || listening.socket.accept()).await, server.connection_permit().await) };
-        let (transport, permit) = tokio::select! {
+        let admit = async {
+            (accept::patiently("LDAP", || listening.socket.accept()).await, server.slots.take(&server.idle).await)
+        };
+        let (transport, slot) = tokio::select! {
             admitted = admit => admitted,
             _ = stop.wait_for(|stop| *stop) => return,
         };
@@ -116,7 +117,7 @@ async fn accept_loop(server: Arc<Server>, listening: Listening, mut stop: watch:
             let evicted = || Err(std::io::Error::other("evicted a stalled connection to admit another client"));
             match server.idle.wait(false, limits::IDLE_ANONYMOUS, beginning).await.unwrap_or_else(evicted) {
                 Ok((transport, link)) => {
-                    Session::new(server, transport, link).run(stop).await;
+                    Session::new(server, transport, link, slot.is_lean).run(stop).await;
                     tracing::debug!(?peer, "connection closed");
                 }
                 Err(error) => {
@@ -125,7 +126,7 @@ async fn accept_loop(server: Arc<Server>, listening: Listening, mut stop: watch:
                     }
                 }
             }
-            drop(permit);
+            drop(slot);
         });
     }
 }

@@ -10,8 +10,8 @@
 //!
 //! `connection` holds the state of one client, and `server` the state that all clients share.
 //! `transaction` and `scram` keep what spans several requests, and `pass_through` asks other
-//! servers. `idle` and `lane` ration connections and processor time. `large`, `unsent`, `held` and
-//! `long_search` ration memory.
+//! servers. `slots` and `idle` ration connections, and `lane` processor time. `large`, `unsent`,
+//! `held` and `long_search` ration memory.
 
 mod accounts;
 mod advice;
@@ -33,9 +33,11 @@ mod respond;
 mod scram;
 mod server;
 mod session;
+mod slots;
 mod transaction;
 mod unsent;
 
 pub use listener::{ListenError, listen, serve};
 pub use pass_through::PassThrough;
 pub use server::{Server, ServerParts};
+pub use slots::Capacity;

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bindery_model::password::Scheme;
 use bindery_raft::Clock;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::accounts::Accounts;
 use super::held::Held;
@@ -13,9 +12,8 @@ use super::lane::Lane;
 use super::large::LargeMessages;
 use super::long_search::LongSearches;
 use super::pass_through::PassThrough;
+use super::slots::{Capacity, Slots};
 use super::unsent::Unsent;
-use crate::host::repeats::Repeats;
-use crate::limits;
 use crate::observe::activity::Activity;
 use crate::password::Passwords;
 use crate::replica::read::Reads;
@@ -29,8 +27,7 @@ pub struct ServerParts {
     pub passwords: Passwords,
     /// Counts and logs requests.
     pub activity: Arc<Activity>,
-    /// The maximum number of concurrent connections.
-    pub connections: usize,
+    pub connections: Capacity,
     /// The memory budget for [`LargeMessages`].
     pub large_messages_bytes: u64,
     /// The memory budget for responses that slow clients have not read yet.
@@ -64,8 +61,7 @@ pub struct Server {
     pub(super) tls: Option<Arc<LdapTls>>,
     pub(super) insecure: bool,
     pub(super) idle: IdleConnections,
-    connections: Arc<Semaphore>,
-    connections_max: usize,
+    pub(super) slots: Arc<Slots>,
 }
 
 impl Server {
@@ -73,6 +69,7 @@ impl Server {
         let ServerParts { reads, writes, passwords, activity, connections, tls, insecure, clock, .. } = parts;
         Server {
             accounts: Accounts::new(reads.clone(), writes.clone(), clock),
+            slots: Slots::new(connections, reads.clone()),
             reads,
             writes,
             passwords,
@@ -81,32 +78,11 @@ impl Server {
             large: LargeMessages::new(parts.large_messages_bytes),
             unsent: Unsent::new(parts.unsent_bytes),
             idle: IdleConnections::default(),
-            connections: Arc::new(Semaphore::new(connections)),
-            connections_max: connections,
             held: Held::new(parts.held_bytes),
             long_searches: LongSearches::new(parts.long_search_bytes),
             pass_through: parts.pass_through,
             tls,
             insecure,
-        }
-    }
-
-    /// Waits for a free slot for an accepted connection, and evicts idle connections to get one.
-    pub(super) async fn connection_permit(&self) -> OwnedSemaphorePermit {
-        let mut permit = std::pin::pin!(self.connections.clone().acquire_owned());
-        loop {
-            if let Ok(permit) = tokio::time::timeout(limits::EVICTION_INTERVAL, &mut permit).await {
-                return permit.expect("the semaphore is never closed");
-            }
-            static FULL: Repeats = Repeats::none();
-            if FULL.due().is_some() {
-                tracing::warn!(
-                    "all {} LDAP connections are in use, so idle ones are closed; more memory allows up to {}, and more nodes share the clients",
-                    self.connections_max,
-                    limits::CONNECTIONS
-                );
-            }
-            self.idle.evict();
         }
     }
 

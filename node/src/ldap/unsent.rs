@@ -40,6 +40,11 @@ impl Unsent {
         (left / SHARE).clamp(limits::MESSAGE_BYTES_FREE, limits::SEARCH_SLICE_BYTES)
     }
 
+    /// Returns whether the budget has room for `bytes` more.
+    pub fn has_room(&self, bytes: usize) -> bool {
+        self.bytes.load(Ordering::Relaxed) + bytes <= self.bytes_max
+    }
+
     /// Counts `bytes` as pending while a write to the client is blocked.
     pub fn wait(&self, bytes: usize) -> Waiting<'_> {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);

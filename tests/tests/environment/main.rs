@@ -2,6 +2,7 @@
 
 mod authority;
 mod clients;
+mod costs;
 mod loads;
 mod password_flood;
 mod peers;

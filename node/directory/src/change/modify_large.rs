@@ -157,14 +157,13 @@ pub(crate) fn resize(large: &mut [Large], changes: &[LargeChange]) {
 
 /// Returns `entry` with a stand-in for each attribute in `large`, for the schema check.
 ///
-/// A stand-in holds the added values, or else one stored value. The other values were checked when
-/// they were added.
+/// A stand-in holds the added values, or else those of `unchanged`. The stored values were checked
+/// when they were added.
 pub(crate) fn represented(
-    records: &impl Records,
-    id: u64,
     entry: &Entry,
     large: &[Large],
     changes: &[LargeChange],
+    unchanged: impl Fn(&AttributeDescription) -> Result<Vec<Vec<u8>>, DirectoryError>,
 ) -> Result<Entry, DirectoryError> {
     let mut entry = entry.clone();
     for (description, _) in large {
@@ -172,10 +171,7 @@ pub(crate) fn represented(
         let added = change.and_then(LargeChange::added);
         let attribute = match added {
             Some(added) => added,
-            None => {
-                let values = out_of_line::read(records, &out_of_line::prefix(id, description), 1)?;
-                Attribute::new(description.clone(), values)
-            }
+            None => Attribute::new(description.clone(), unchanged(description)?),
         };
         entry.attributes.push(attribute);
     }

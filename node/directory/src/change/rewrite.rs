@@ -7,10 +7,11 @@ use super::recording::Changed;
 use super::relax;
 use super::validate::{self, modify_error};
 use crate::access::{Rights, Table};
+use crate::command::PROTOCOL_LEVEL;
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::history::Cause;
-use crate::tree::name;
 use crate::tree::stored::{self, Loaded};
+use crate::tree::{name, out_of_line};
 use bindery_model::SchemaViolation;
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry::{Attribute, AttributeDescription, Entry};
@@ -145,8 +146,14 @@ fn structural_class(
     let schema = &*batch.config.schema;
     let structural = if loaded.large.is_empty() {
         check_against(schema, &loaded.entry, entry)
+    } else if batch.state.feature_level >= PROTOCOL_LEVEL {
+        // Both entries get the same stand-in, so its value is not checked.
+        let stand_in = |_: &AttributeDescription| Ok(vec![Vec::new()]);
+        let old = modify_large::represented(&loaded.entry, &loaded.large, &[], stand_in)?;
+        check_against(schema, &old, &modify_large::represented(entry, &loaded.large, changes, stand_in)?)
     } else {
-        let whole = modify_large::represented(&batch.txn, id, entry, &loaded.large, changes)?;
+        let first = |own: &AttributeDescription| out_of_line::read(&batch.txn, &out_of_line::prefix(id, own), 1);
+        let whole = modify_large::represented(entry, &loaded.large, changes, first)?;
         schema.check_entry(&whole).map(|checked| checked.structural)
     };
     Ok(structural.map_err(validate::schema_error)?)

@@ -6,6 +6,7 @@
 
 mod search;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,7 @@ use bindery_wire::oid::extended::START_TLS;
 use futures_util::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
+use tokio::time::{Sleep, sleep};
 
 use super::connection::Connection;
 use super::dispatch::{self, Interruption, Step};
@@ -28,7 +30,7 @@ use crate::limits;
 use crate::net::transport::Transport;
 use crate::observe::activity::operations::Operation;
 
-/// How much input the session buffers during a search. The rest stays in the socket.
+/// See [`Session::lookahead_bytes`].
 const LOOKAHEAD_BYTES: usize = 32 << 10;
 
 /// The reason why a session ends without a further response.
@@ -64,15 +66,21 @@ pub struct Session {
     followers: Vec<Follower>,
     /// When the followers last saw a change or checked the quorum.
     checked: Instant,
+    /// The connection has no share of the memory for buffers: see `ldap::slots`.
+    is_lean: bool,
+    /// Runs while the client is active, so that a request arms no timer of its own.
+    tick: Option<Pin<Box<Sleep>>>,
+    /// Input has arrived since the tick was set.
+    is_active: bool,
 }
 
 impl Session {
     /// Creates an anonymous session.
-    pub fn new(server: Arc<Server>, stream: Transport, link: Link) -> Session {
-        Session::over(stream, Connection::new(server, link))
+    pub fn new(server: Arc<Server>, stream: Transport, link: Link, is_lean: bool) -> Session {
+        Session::over(stream, Connection::new(server, link), is_lean)
     }
 
-    fn over(stream: Transport, connection: Connection) -> Session {
+    fn over(stream: Transport, connection: Connection, is_lean: bool) -> Session {
         Session {
             stream,
             input: Vec::new(),
@@ -80,12 +88,17 @@ impl Session {
             incoming: None,
             followers: Vec::new(),
             checked: Instant::now(),
+            is_lean,
+            tick: None,
+            is_active: false,
             connection,
         }
     }
 
     /// Serves the connection until either side ends it.
     pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
+        // All sessions share the list of waiters, so each joins it only once.
+        let mut stopped = std::pin::pin!(stopped(&mut stop));
         loop {
             match self.serve_received().await {
                 Ok(Next::Read) => {}
@@ -100,7 +113,7 @@ impl Session {
             }
             let read = tokio::select! {
                 read = self.wait() => Some(read),
-                () = stopped(&mut stop) => None,
+                () = &mut stopped => None,
             };
             match read {
                 Some(Ok(())) => {}
@@ -126,14 +139,14 @@ impl Session {
     /// Upgrades the connection to TLS (RFC 4511 4.14). The client keeps its identity, a choice
     /// that RFC 4513 3.1.2 leaves to the server.
     async fn start_tls(self) -> Option<Session> {
-        let Session { stream, mut connection, .. } = self;
+        let Session { stream, mut connection, is_lean, .. } = self;
         let (Transport::Tcp(stream), Some(tls)) = (stream, &connection.server.tls) else { return None };
         match tls.accept(stream).await {
             Ok((stream, channel)) => {
                 connection.link.tls = Some(Box::new(channel));
                 // A login must not begin outside TLS and end inside.
                 connection.scram = None;
-                Some(Session::over(Transport::Tls(Box::new(stream)), connection))
+                Some(Session::over(Transport::Tls(Box::new(stream)), connection, is_lean))
             }
             Err(error) => {
                 connection.log_closing(format_args!("StartTLS: {error}"));
@@ -167,7 +180,7 @@ impl Session {
         loop {
             // A client that pipelines searches can keep this loop running for ever, so discard
             // served requests here too.
-            if self.start >= LOOKAHEAD_BYTES {
+            if self.start >= self.lookahead_bytes() {
                 self.forget_served();
             }
             let frame = frame::next_message(&self.input[self.start..], self.connection.message_bytes_max());
@@ -196,7 +209,7 @@ impl Session {
             let step = dispatch::serve(&mut self.connection, message).await;
             self.start = end;
             self.input = buffer;
-            let permit = if length > limits::MESSAGE_BYTES_FREE { self.forget_large_request() } else { None };
+            let permit = if length > self.free_bytes() { self.forget_large_request() } else { None };
             // A response may need a permit too, and waiting for one while holding another could
             // deadlock.
             let permit = permit.filter(|_| matches!(step, Step::Write(_)));
@@ -261,7 +274,7 @@ impl Session {
     /// Otherwise they could wait for the memory that it holds, or cost it its place in the queue.
     fn can_follow(&self) -> bool {
         let size = || frame::message_size(&self.input[self.start..], self.connection.message_bytes_max());
-        !self.followers.is_empty() && size().ok().flatten().unwrap_or(0) <= limits::MESSAGE_BYTES_FREE
+        !self.followers.is_empty() && size().ok().flatten().unwrap_or(0) <= self.free_bytes()
     }
 
     /// Runs a follower until it waits for changes, and then keeps it.
@@ -299,6 +312,16 @@ impl Session {
         Ok(())
     }
 
+    /// Returns the size of the largest request that the session receives without a permit.
+    fn free_bytes(&self) -> usize {
+        if self.is_lean { limits::READ_BUFFER_BYTES } else { limits::MESSAGE_BYTES_FREE }
+    }
+
+    /// Returns how much input the session buffers during a search. The rest stays in the socket.
+    fn lookahead_bytes(&self) -> usize {
+        if self.is_lean { limits::READ_BUFFER_BYTES / 2 } else { LOOKAHEAD_BYTES }
+    }
+
     /// Returns the output size at which the session flushes.
     fn flush_threshold(&self) -> usize {
         limits::WRITE_BUFFER_BYTES.min(self.connection.server.unsent.share())
@@ -314,6 +337,8 @@ impl Session {
             return Ok(());
         }
         let mut output = std::mem::take(&mut self.connection.output);
+        // A larger response has a permit of its own.
+        let is_unbudgeted = output.len() <= 2 * limits::SEARCH_SLICE_BYTES;
         let written = {
             let mut write = std::pin::pin!(async {
                 self.stream.write_all(&output).await?;
@@ -322,6 +347,9 @@ impl Session {
             });
             match write.as_mut().now_or_never() {
                 Some(written) => Some(written),
+                None if self.is_lean && is_unbudgeted && !self.connection.server.unsent.has_room(output.capacity()) => {
+                    None
+                }
                 None => {
                     self.connection.forget_view();
                     let _waiting = self.connection.server.unsent.wait(output.capacity());
@@ -337,7 +365,7 @@ impl Session {
                 return Err(End::Stalled);
             }
         }
-        if output.capacity() <= 2 * limits::WRITE_BUFFER_BYTES {
+        if output.capacity() <= if self.is_lean { limits::READ_BUFFER_BYTES } else { 2 * limits::WRITE_BUFFER_BYTES } {
             output.clear();
             self.connection.output = output;
         }
@@ -361,12 +389,14 @@ impl Session {
     /// Waits for more input. The buffer grows to hold at most one message of the maximum size.
     async fn read_more(&mut self) -> Result<(), End> {
         self.forget_served();
-        if self.input.is_empty() && self.input.capacity() > 16 * limits::READ_BUFFER_BYTES {
+        if self.input.is_empty()
+            && self.input.capacity() > if self.is_lean { 1 } else { 16 } * limits::READ_BUFFER_BYTES
+        {
             self.input = Vec::new();
         }
         self.connection.forget_view();
         let timeout = self.reserve_input().await?;
-        let read = match self.read_or_shrink_buffers().await {
+        let read = match self.read_while_active().await {
             Some(read) => Some(read),
             None => {
                 let read = self.stream.read_buf(&mut self.input);
@@ -375,27 +405,38 @@ impl Session {
         };
         match read {
             Some(Ok(0)) => Err(End::Closed),
-            Some(Ok(_)) => Ok(()),
+            Some(Ok(_)) => {
+                self.is_active = true;
+                Ok(())
+            }
             Some(Err(_)) => Err(End::Broken),
             None => Err(End::Stalled),
         }
     }
 
-    /// Waits briefly for input if the buffers have grown, and frees them if none arrives. Idle
-    /// connections are too numerous to keep large buffers. Returns `None` if the caller still has
-    /// to read.
-    async fn read_or_shrink_buffers(&mut self) -> Option<std::io::Result<usize>> {
-        let largest = self.input.capacity().max(self.connection.output.capacity());
-        if self.incoming.is_some() || largest <= limits::READ_BUFFER_BYTES {
+    /// Waits for input until a whole tick has passed without any. Then frees the buffers, because
+    /// idle connections are too numerous to keep large ones. Returns `None` if the caller still
+    /// has to read.
+    async fn read_while_active(&mut self) -> Option<std::io::Result<usize>> {
+        if self.incoming.is_some() {
             return None;
         }
-        let read = self.stream.read_buf(&mut self.input);
-        if let Ok(read) = tokio::time::timeout(limits::EVICTABLE_AFTER, read).await {
-            return Some(read);
+        loop {
+            if let Some(tick) = &mut self.tick {
+                tokio::select! {
+                    biased;
+                    read = self.stream.read_buf(&mut self.input) => return Some(read),
+                    () = tick => {}
+                }
+            }
+            self.tick = std::mem::take(&mut self.is_active).then(|| Box::pin(sleep(limits::ACTIVITY_TICK)));
+            if self.tick.is_none() {
+                break;
+            }
         }
         self.connection.output = Vec::new();
         if self.input.is_empty() {
-            self.input = Vec::with_capacity(limits::READ_BUFFER_BYTES);
+            self.input = Vec::with_capacity(limits::IDLE_BUFFER_BYTES);
         }
         None
     }
@@ -408,9 +449,12 @@ impl Session {
         // Ignore framing errors here, because `serve_received` reports them.
         let max = self.connection.message_bytes_max();
         let size = frame::message_size(&self.input, max).ok().flatten().unwrap_or(0);
-        if size <= limits::MESSAGE_BYTES_FREE {
+        if size <= self.free_bytes() {
             self.incoming = None;
-            if self.input.capacity() - self.input.len() < limits::READ_BUFFER_BYTES {
+            if self.is_lean {
+                // The incomplete request is all that the buffer holds, and it fits.
+                self.input.reserve_exact(limits::READ_BUFFER_BYTES.saturating_sub(self.input.len()));
+            } else if self.input.capacity() - self.input.len() < limits::READ_BUFFER_BYTES {
                 self.input.reserve(self.input.len().max(limits::READ_BUFFER_BYTES));
             }
             return Ok(self.connection.idle_limit());

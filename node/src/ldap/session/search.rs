@@ -6,7 +6,7 @@ use bindery_wire::{ResponseTag, frame};
 use futures_util::FutureExt;
 use tokio::io::AsyncReadExt;
 
-use super::{End, LOOKAHEAD_BYTES, Session, large_message_time};
+use super::{End, Session, large_message_time};
 use crate::ldap::dispatch::{self, Interruption};
 use crate::ldap::large::SENT_COPIES;
 use crate::ldap::op::query::{Slice, Sliced};
@@ -85,7 +85,7 @@ impl Session {
 
     /// Reads any available input without blocking.
     fn read_ahead(&mut self) -> Result<(), End> {
-        if self.input.len() - self.start >= LOOKAHEAD_BYTES {
+        if self.input.len() - self.start >= self.lookahead_bytes() {
             return if self.stream.is_closed() { Err(End::Closed) } else { Ok(()) };
         }
         self.input.reserve(limits::READ_BUFFER_BYTES);
