@@ -175,10 +175,10 @@ fn case_t36_deep_and_wide_filters() {
         search_with(&filter)
     };
     decode(&nested(10));
-    decode(&nested(64));
-    for depth in [65, 100, 2_000] {
+    decode(&nested(1000));
+    for depth in [1001, 2_000] {
         let error = fault(&nested(depth));
-        assert_eq!(error.cause.kind, DecodeErrorKind::TooDeep { limit: 64 });
+        assert_eq!(error.cause.kind, DecodeErrorKind::TooDeep { limit: 1000 });
         let reply =
             ErrorReply::Respond { message_id: 1, tag: ResponseTag::SearchDone, code: ResultCode::ADMIN_LIMIT_EXCEEDED };
         assert_eq!(error.reply(), reply);
@@ -200,7 +200,7 @@ fn case_t36_deep_and_wide_filters() {
 #[test]
 fn a_configured_depth_never_exceeds_the_stack_bound() {
     let mut filter = b"\x87\x01a".to_vec();
-    for _ in 0..600 {
+    for _ in 0..1100 {
         let mut outer = Vec::new();
         ber::write::put_tlv(&mut outer, 0xA2, &filter);
         filter = outer;
