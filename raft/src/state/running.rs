@@ -13,7 +13,7 @@ use super::clocks::Clocks;
 use super::requests::{Proposal, Waiter};
 use super::tenure::Tenure;
 use crate::blocking::BlockingCalls;
-use crate::clock::{Clock, Randomness, random_16};
+use crate::clock::Clock;
 use crate::core::apply::ApplyState;
 use crate::core::state_machine::Raft;
 use crate::error::BarrierError;
@@ -107,11 +107,11 @@ impl Running {
 
     /// Stamps a command with the time and random bytes. The time is never earlier than any stamp
     /// that this process has seen.
-    pub fn stamp(&self, payload: bytes::Bytes, clock: &dyn Clock, randomness: &dyn Randomness) -> Command {
+    pub fn stamp(&self, payload: bytes::Bytes, clock: &dyn Clock, random: [u8; 16]) -> Command {
         let seen = self.log.newest_time_us().max(self.apply.newest_time_us.load(Ordering::Relaxed));
         let now = clock.now_us().max(seen);
         let time_us = self.last_stamp_us.fetch_max(now, Ordering::Relaxed).max(now);
-        Command { time_us, random: random_16(randomness), payload }
+        Command { time_us, random, payload }
     }
 
     /// Returns this node's vote, and the time since it last heard from the leader that it voted

@@ -44,8 +44,11 @@ async fn submit(inner: &Inner, running: &Running, batch: Vec<Proposal>) {
     }
     let mut commands = Vec::with_capacity(batch.len());
     let mut answers = Vec::with_capacity(batch.len());
-    for proposal in batch {
-        commands.push(running.stamp(proposal.payload, &*inner.clock, &*inner.randomness));
+    // One system call serves the whole batch.
+    let mut random = vec![[0; 16]; batch.len()];
+    inner.randomness.fill(random.as_flattened_mut());
+    for (proposal, random) in batch.into_iter().zip(random) {
+        commands.push(running.stamp(proposal.payload, &*inner.clock, random));
         answers.push(proposal.answer);
     }
     let mut results = match running.raft.client_write_many(commands).await {

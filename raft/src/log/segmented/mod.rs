@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 pub(super) use self::meta::MetaStore;
 use self::meta::{Meta, MetaFile, Truncation};
 use self::record::{Header, record_bytes};
-use self::segment::{Segment, Tail, segment_path};
+use self::segment::{Segment, Tail, ZEROED_BYTES, segment_path};
 use super::backend::{Backend, LogError, LogMeta, Opened, OrderCheck, Record, SyncScope, boundary};
 use crate::files::LogFiles;
 use crate::types::LogId;
@@ -241,6 +241,10 @@ impl Backend for SegmentedLog {
             }
             segment.file.write_at(&buffer, segment.end)?;
             segment.extend(&rest[..taken]);
+            // Large appends would only write everything twice.
+            if buffer.len() < ZEROED_BYTES / 4 {
+                segment.zero_ahead(self.segment_bytes)?;
+            }
             rest = &rest[taken..];
         }
         Ok(())

@@ -17,6 +17,9 @@ use crate::log::{LogError, Record};
 const SPARSE_STEP: u64 = 32;
 /// The read-ahead during verification.
 const SCAN_BYTES: usize = 1 << 20;
+/// The step of [`Segment::zero_ahead`]. It lasts for dozens of small appends, and delays a sync
+/// very little.
+pub(super) const ZEROED_BYTES: usize = 64 << 10;
 
 pub(super) struct Segment {
     pub start: u64,
@@ -26,6 +29,8 @@ pub(super) struct Segment {
     pub end: u64,
     /// Entries below this index were durable when the last recovered record was written.
     durable: u64,
+    /// The offset up to which [`Segment::zero_ahead`] has written.
+    zeroed: u64,
     /// Offsets of entries start, start + 32, ...
     sparse: Vec<u64>,
     pub file: Arc<dyn LogFile>,
@@ -51,11 +56,23 @@ impl Segment {
         file.allocate(bytes)?;
         file.sync()?;
         files.sync_directory(log)?;
-        Ok(Segment { start, count: 0, end: 0, durable: 0, sparse: Vec::new(), file })
+        Ok(Segment { start, count: 0, end: 0, durable: 0, zeroed: 0, sparse: Vec::new(), file })
     }
 
     pub fn last(&self) -> Option<u64> {
         self.count.checked_sub(1).map(|n| self.start + n)
+    }
+
+    /// Writes zeros after the last record, up to `limit`, unless that has been done. The first
+    /// write to a preallocated block changes the file's metadata, which makes its sync half as
+    /// slow again. This way, only a few syncs pay for it.
+    pub fn zero_ahead(&mut self, limit: u64) -> io::Result<()> {
+        static ZEROS: [u8; ZEROED_BYTES] = [0; ZEROED_BYTES];
+        if self.end < self.zeroed || self.end >= limit {
+            return Ok(());
+        }
+        self.zeroed = limit.min((self.end + 1).next_multiple_of(ZEROED_BYTES as u64));
+        self.file.write_at(&ZEROS[..(self.zeroed - self.end) as usize], self.end)
     }
 
     /// Accounts for records that were just appended to the file.
@@ -85,7 +102,7 @@ impl Segment {
         let fail = |e: io::Error| LogError::io(&path, e);
         let file = files.open(&path, false).map_err(fail)?;
         let mut scan = Scan::new(file.clone()).map_err(fail)?;
-        let mut segment = Segment { start, count: 0, end: 0, durable: 0, sparse: Vec::new(), file };
+        let mut segment = Segment { start, count: 0, end: 0, durable: 0, zeroed: 0, sparse: Vec::new(), file };
         while limit.is_none_or(|limit| start + segment.count < limit)
             && let Some((header, data)) = scan.record(segment.end).map_err(fail)?
         {
