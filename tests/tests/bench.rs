@@ -7,6 +7,26 @@ use bindery_tests::peons;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, binary};
 use serde_json::Value;
 
+#[test]
+fn test008_leaves_nothing_behind_and_a_rate_limits_the_requests() {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let (node, people) = (&cluster.nodes[0], cluster.path().join("people.ldif"));
+    peons::people(100, &people);
+    node.admin_ok(&["load", people.to_str().expect("UTF-8")]);
+    let bench = |arguments: &[&str]| -> Vec<Value> {
+        let common = ["--people", "100", "--seconds", "1", "-o", "json", "--url", &node.ldap.to_string()];
+        let output = Command::new(binary()).arg("bench").args(arguments).args(common).output().expect("bindery runs");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        serde_json::Deserializer::from_slice(&output.stdout).into_iter().map(|line| line.expect("JSON")).collect()
+    };
+    let (before, outcomes) = (node.admin_ok(&["dump"]), bench(&["test008"]));
+    assert_eq!(outcomes.iter().map(|own| &own["kind"]).collect::<Vec<_>>(), ["read", "search", "add", "rename"]);
+    assert!(outcomes.iter().all(|own| own["refused"] == 0 && own["operations"].as_u64() > Some(8)), "{outcomes:#?}");
+    assert_eq!(node.admin_ok(&["dump"]), before);
+    let paced = &bench(&["search", "--connections", "2", "--rate", "50"])[0];
+    assert!((10..=52).contains(&paced["operations"].as_u64().expect("a number")), "{paced}");
+}
+
 /// A 128 MiB node accepts a few hundred connections, which may be fewer than ten times the number
 /// at peak throughput.
 #[test]

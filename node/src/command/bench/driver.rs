@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bindery_wire::client::Response;
+use futures_util::future::try_join_all;
 use tokio::task::JoinSet;
 
 use super::client::{BenchError, Client};
@@ -38,6 +39,27 @@ pub struct Outcome {
 /// Runs one measurement. Reuses the connections in `clients` and leaves all connections there
 /// afterwards, because binding thousands of them takes longer than the measurement itself.
 pub async fn run(plan: &Plan, clients: &mut Vec<Client>) -> Result<Outcome, BenchError> {
+    let people = prepare(plan, clients).await?;
+    measure(plan, people, clients, 0).await
+}
+
+/// Runs several measurements at the same time.
+pub async fn run_together(plans: &[Plan]) -> Result<Vec<Outcome>, BenchError> {
+    let (mut ready, mut first) = (Vec::new(), 0);
+    for plan in plans {
+        let mut clients = Vec::new();
+        let people = prepare(plan, &mut clients).await?;
+        ready.push(async move { measure(plan, people, &mut clients, first).await });
+        first += plan.connections;
+    }
+    try_join_all(ready).await
+}
+
+/// The number and DN of each sampled person.
+type People = Arc<Vec<(u32, String)>>;
+
+/// Opens the missing connections, and returns the people that the workload needs.
+async fn prepare(plan: &Plan, clients: &mut Vec<Client>) -> Result<People, BenchError> {
     let people = Arc::new(if plan.kind.needs_names() { names(plan).await? } else { Vec::new() });
     for number in clients.len()..plan.connections as usize {
         let server = &plan.servers[number % plan.servers.len()];
@@ -45,10 +67,15 @@ pub async fn run(plan: &Plan, clients: &mut Vec<Client>) -> Result<Outcome, Benc
         client.bind(&plan.user, &plan.password).await?;
         clients.push(client);
     }
+    Ok(people)
+}
+
+/// Numbers the connections from `first`, which selects their requests.
+async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: u32) -> Result<Outcome, BenchError> {
     let began = Instant::now();
     let end = began + plan.duration;
     let mut tasks = JoinSet::new();
-    for (number, client) in (0..).zip(clients.drain(..)) {
+    for (number, client) in (first..).zip(clients.drain(..)) {
         let (plan, people) = (plan.clone(), people.clone());
         tasks.spawn(async move { drive(&plan, &people, number, client, end).await });
     }
@@ -80,7 +107,18 @@ async fn drive(
     // The bind used message id 1.
     let mut next_id = 2;
     let mut wanted = plan.outstanding;
+    let interval = plan.rate_per_s.map(|rate| Duration::from_secs(plan.connections.into()) / rate);
+    // The connections take turns, instead of all sending at once.
+    let mut due = Instant::now() + interval.unwrap_or_default() * (number % plan.connections) / plan.connections;
     loop {
+        // Sleeping with requests in flight would add to their latency.
+        if let Some(interval) = interval {
+            if sent.is_empty() && due > Instant::now() {
+                tokio::time::sleep_until(due.min(end).into()).await;
+            }
+            wanted = if sent.is_empty() { plan.outstanding } else { 0 };
+            due += interval * wanted;
+        }
         let now = Instant::now();
         if now < end {
             for _ in 0..wanted {
@@ -91,6 +129,10 @@ async fn drive(
             client.send().await?;
         }
         if sent.is_empty() {
+            if workload.clean_up(&mut client, next_id) {
+                client.send().await?;
+                client.receive(|_| ()).await?;
+            }
             return Ok((outcome, client));
         }
         wanted = 0;

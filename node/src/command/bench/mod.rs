@@ -33,6 +33,8 @@ use workload::Kind;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  bindery bench search --people 100000\n  \
     bindery bench mixed --connections 64 --seconds 10 -o json\n  \
+    bindery bench search --people 100000 --rate 20000\n  \
+    bindery bench test008 --people 100000\n  \
     bindery bench curve --of search --seconds 2 --save search\n  \
     bindery bench auth --url node1:1389,node2:1390 --user cn=admin,dc=example,dc=com --password-file pw")]
 pub struct BenchArgs {
@@ -48,7 +50,7 @@ pub struct BenchArgs {
     /// Server address; connections are spread evenly over multiple servers
     #[arg(long, value_name = "HOST:PORT[,...]", value_delimiter = ',', default_value = "127.0.0.1:1389")]
     url: Vec<String>,
-    /// Number of connections
+    /// Number of connections; test008 has its own
     #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=i64::from(CONNECTIONS_MAX)))]
     connections: u32,
     /// Requests in flight per connection
@@ -57,6 +59,9 @@ pub struct BenchArgs {
     /// Duration of each measurement
     #[arg(long, value_name = "S", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
+    /// Send at most this many requests per second, to measure the latency below the peak
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
     /// Number of people in the directory: user.0 to user.(N-1)
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     people: u32,
@@ -74,11 +79,12 @@ pub struct BenchArgs {
     output: Format,
 }
 
-/// A single measurement or a curve.
+/// One measurement, a series of them, or several at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Task {
     One(Kind),
     Curve,
+    Test008,
 }
 
 impl ValueEnum for Task {
@@ -91,7 +97,9 @@ impl ValueEnum for Task {
             Task::One(Kind::Modify),
             Task::One(Kind::Mixed),
             Task::One(Kind::Add),
+            Task::One(Kind::Rename),
             Task::Curve,
+            Task::Test008,
         ]
     }
 
@@ -102,9 +110,16 @@ impl ValueEnum for Task {
                 let help = "Throughput and latency by connection count, up to ten times the count at peak throughput";
                 Some(PossibleValue::new("curve").help(help))
             }
+            Task::Test008 => {
+                let help = "5 connections read, 5 search, 4 add and delete, 4 rename, as in OpenLDAP's test008; one result each";
+                Some(PossibleValue::new("test008").help(help))
+            }
         }
     }
 }
+
+/// The workloads of [`Task::Test008`], with their numbers of connections.
+const TEST008: [(Kind, u32); 4] = [(Kind::Read, 5), (Kind::Search, 5), (Kind::Add, 4), (Kind::Rename, 4)];
 
 /// Password of the demo's administrator.
 const DEMO_PASSWORD: &[u8] = b"secret";
@@ -124,12 +139,17 @@ pub fn main(args: BenchArgs) -> u8 {
     let plan = Plan {
         kind: match args.kind {
             Task::One(kind) => kind,
-            Task::Curve => args.of,
+            Task::Curve | Task::Test008 => args.of,
         },
-        servers: args.url,
+        servers: args
+            .url
+            .iter()
+            .map(|url| url.trim_start_matches("ldap://").trim_end_matches('/').to_owned())
+            .collect(),
         connections: args.connections,
         outstanding: args.outstanding,
         duration: Duration::from_secs(args.seconds),
+        rate_per_s: args.rate,
         people: args.people,
         base: args.base,
         user: args.user,
@@ -146,7 +166,13 @@ pub fn main(args: BenchArgs) -> u8 {
         if args.kind == Task::Curve {
             return curve::run(&plan, args.output, args.save.as_deref()).await;
         }
-        print(&plan, &driver::run(&plan, &mut Vec::new()).await?, args.output);
+        let plans = match args.kind {
+            Task::Test008 => test008(&plan),
+            _ => vec![plan],
+        };
+        for (plan, outcome) in plans.iter().zip(driver::run_together(&plans).await?) {
+            print(plan, &outcome, args.output);
+        }
         Ok(EXIT_DONE)
     });
     match measured {
@@ -161,7 +187,19 @@ pub fn main(args: BenchArgs) -> u8 {
     }
 }
 
+/// Returns the parts of [`Task::Test008`], which share the rate of `whole` by their connections.
+fn test008(whole: &Plan) -> Vec<Plan> {
+    let all: u32 = TEST008.iter().map(|(_, connections)| connections).sum();
+    let share = |connections: u32| whole.rate_per_s.map(|rate| (rate / all * connections).max(1));
+    TEST008
+        .map(|(kind, connections)| Plan { kind, connections, rate_per_s: share(connections), ..whole.clone() })
+        .into()
+}
+
 fn print(plan: &Plan, outcome: &Outcome, format: Format) {
+    if plan.kind == Kind::Search && outcome.entries + outcome.refused < outcome.done {
+        print_error("some searches found nobody: load the output of tests/tools/peons.py, and check --people");
+    }
     let seconds = outcome.elapsed.as_secs_f64();
     let rate = outcome.done as f64 / seconds;
     let latency = |q: f64| outcome.latency.quantile_us(q) as f64 / 1000.0;

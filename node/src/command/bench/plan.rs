@@ -16,6 +16,8 @@ pub struct Plan {
     pub connections: u32,
     pub outstanding: u32,
     pub duration: Duration,
+    /// Limits the requests per second of all connections together.
+    pub rate_per_s: Option<u32>,
     pub people: u32,
     pub base: String,
     pub user: String,

@@ -2,8 +2,8 @@
 
 use bindery_wire::filter::{Assertion, Filter};
 use bindery_wire::request::{
-    AddRequest, Authentication, BindRequest, Change, ChangeOperation, DeleteRequest, DerefAliases, ModifyRequest,
-    Request, Scope, SearchRequest,
+    AddRequest, Authentication, BindRequest, Change, ChangeOperation, DeleteRequest, DerefAliases, ModifyDnRequest,
+    ModifyRequest, Request, Scope, SearchRequest,
 };
 use bindery_wire::{Attribute, List};
 use clap::ValueEnum;
@@ -26,6 +26,8 @@ pub enum Kind {
     Mixed,
     /// Add an entry, then delete it: two requests, counted as two
     Add,
+    /// Rename an entry, which each connection adds first and deletes last
+    Rename,
 }
 
 impl Kind {
@@ -39,12 +41,13 @@ impl Kind {
             Kind::Modify => "modify",
             Kind::Mixed => "mixed",
             Kind::Add => "add",
+            Kind::Rename => "rename",
         }
     }
 
     /// Returns whether the people's DNs must be looked up in advance.
     pub fn needs_names(self) -> bool {
-        !matches!(self, Kind::Search | Kind::Add)
+        !matches!(self, Kind::Search | Kind::Add | Kind::Rename)
     }
 
     /// Returns the number of requests per operation.
@@ -110,11 +113,30 @@ impl<'a> Workload<'a> {
             Kind::Auth => self.bind(client, id),
             Kind::Modify => self.modify(client, id),
             Kind::Add if first => self.add(client, id),
-            Kind::Add => {
-                let dn = self.own_dn(self.sequence - 1);
-                client.push(id, &Request::Delete(DeleteRequest { dn: dn.as_bytes() }));
-            }
+            Kind::Add => self.delete(client, id, self.sequence - 1),
+            Kind::Rename if self.sequence == 1 => self.add(client, id),
+            Kind::Rename => self.rename(client, id),
         }
+    }
+
+    /// Queues the deletion of an entry that would otherwise be left behind, if there is one.
+    pub fn clean_up(&self, client: &mut Client, id: i32) -> bool {
+        let has_entry =
+            self.kind == Kind::Add && self.sequence % 2 == 1 || self.kind == Kind::Rename && self.sequence > 0;
+        if has_entry {
+            self.delete(client, id, self.sequence);
+        }
+        has_entry
+    }
+
+    fn delete(&self, client: &mut Client, id: i32, sequence: u64) {
+        client.push(id, &Request::Delete(DeleteRequest { dn: self.own_dn(sequence).as_bytes() }));
+    }
+
+    fn rename(&self, client: &mut Client, id: i32) {
+        let (dn, rdn) = (self.own_dn(self.sequence - 1), format!("uid=bench.{}.{}", self.connection, self.sequence));
+        let (dn, new_rdn) = (dn.as_bytes(), rdn.as_bytes());
+        client.push(id, &Request::ModifyDn(ModifyDnRequest { dn, new_rdn, delete_old_rdn: true, new_superior: None }));
     }
 
     fn search(&mut self, client: &mut Client, id: i32) {
