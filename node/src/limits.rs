@@ -45,6 +45,9 @@ pub const CONNECTIONS: usize = 65_536;
 pub const CONNECTIONS_BUDGETED: usize = 4096;
 /// The read buffer of an idle connection. Most requests that end a pause fit.
 pub const IDLE_BUFFER_BYTES: usize = 256;
+/// An active connection keeps this much of its last search and of its last bind, so that the next
+/// ones need not allocate. It is enough for a base, an equality filter and twenty attributes.
+pub const REUSED_BYTES: usize = 1 << 10;
 /// The read buffer of an active connection. It grows to fit a message and shrinks afterwards.
 pub const READ_BUFFER_BYTES: usize = 4 << 10;
 /// The largest message that is received without reserving memory first. The threshold for

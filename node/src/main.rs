@@ -12,13 +12,16 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Releases freed pages to the OS after 10 ms, and large blocks immediately. Most pages are reused
 /// within a millisecond, so releasing all of them immediately would cost a bulk load 10% of its
-/// CPU time. The options are set here because `cargo install` ignores `.cargo/config.toml`.
+/// CPU time. Trimming the threads' caches after every 64 KiB, the default, would cost a write 5%
+/// of its instructions. The options are set here because `cargo install` ignores
+/// `.cargo/config.toml`.
 // SAFETY: jemalloc defines this symbol as weak so that programs can override it. It expects a
 // `const char *`, and this is a thin pointer to a static, NUL-terminated string.
 #[cfg(feature = "jemalloc")]
 #[allow(unsafe_code)]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static ALLOCATOR_OPTIONS: &[u8; 61] = b"dirty_decay_ms:10,muzzy_decay_ms:0,oversize_threshold:524288\0";
+static ALLOCATOR_OPTIONS: &[u8; 89] =
+    b"dirty_decay_ms:10,muzzy_decay_ms:0,oversize_threshold:524288,tcache_gc_incr_bytes:524288\0";
 
 fn main() -> ExitCode {
     bindery::main()

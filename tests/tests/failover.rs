@@ -221,11 +221,11 @@ fn c8_a_wiped_node_catches_up_by_itself_through_a_snapshot() {
     let mut cluster = ProcessCluster::start(ClusterOptions { extra, ..ClusterOptions::default() });
     let leader = cluster.leader();
     let wiped = (leader + 1) % 3;
-    // Once the suffix entry exists, a load goes through the log in batches.
+    // A load that replaces an entry goes through the log in batches.
     add_suffix(&cluster);
     let people = cluster.path().join("people.ldif");
     bindery_tests::peons::people(PEOPLE, &people);
-    cluster.nodes[leader].admin_ok(&["load", "--existing", "skip", people.to_str().expect("UTF-8 path")]);
+    cluster.nodes[leader].admin_ok(&["load", "--existing", "replace", people.to_str().expect("UTF-8 path")]);
     cluster.nodes[wiped].kill();
     cluster.nodes[wiped].wipe();
     let mut client = Client::admin(cluster.nodes[leader].ldap).expect("a ready node");

@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::peons;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::process::{
+    ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary, stop_equal,
+};
 
 /// The number of people in the directory before the load.
 const PRESENT: usize = 500;
@@ -49,6 +51,64 @@ fn entries(dump: &str) -> usize {
 fn load(node: &Node, arguments: &[&str]) -> serde_json::Value {
     let arguments: Vec<&str> = ["load", "-o", "json"].iter().chain(arguments).copied().collect();
     serde_json::from_str(&node.admin_ok(&arguments)).expect("JSON")
+}
+
+#[test]
+fn u89_a_large_load_into_a_skeleton_is_a_bulk_load_that_keeps_it() {
+    let mut cluster = ProcessCluster::start(ClusterOptions::default());
+    let (node, people, small) = (&cluster.nodes[1], cluster.path().join("people.ldif"), cluster.path().join("small"));
+    peons::people(5_000, &people);
+    let unit = |name: &str| format!("dn: ou={name},{SUFFIX}\nobjectClass: organizationalUnit\nou: {name}\n\n");
+    std::fs::write(&small, format!("dn: {SUFFIX}\nobjectClass: domain\ndescription: kept\n\n")).expect("a file");
+    load(node, &[text(&small)]);
+    std::fs::write(&small, ["gone", "child", "parent"].map(unit).concat()).expect("a file");
+    assert_eq!(load(node, &[text(&small)])["bulk"], false);
+    // Leave a gap among the ids, and a child whose id is below that of its parent.
+    let changes = format!(
+        "dn: ou=gone,{SUFFIX}\nchangetype: delete\n\ndn: ou=child,{SUFFIX}\nchangetype: moddn\nnewrdn: ou=child\n\
+         deleteoldrdn: 0\nnewsuperior: ou=parent,{SUFFIX}\n"
+    );
+    std::fs::write(&small, changes).expect("a file");
+    let mut modify = Command::new("ldapmodify");
+    modify.args([
+        "-x",
+        "-H",
+        &format!("ldap://{}", node.ldap),
+        "-D",
+        ADMIN_DN,
+        "-w",
+        ADMIN_PASSWORD,
+        "-f",
+        text(&small),
+    ]);
+    assert!(modify.output().expect("ldapmodify runs").status.success());
+    let before = node.admin_ok(&["dump"]);
+
+    assert!(refused(node, &["load", text(&people)]).contains("exists already"));
+    assert_eq!(node.admin_ok(&["dump"]), before);
+    let summary = load(node, &["--existing", "skip", text(&people)]);
+    assert_eq!(
+        [&summary["bulk"], &summary["added"], &summary["skipped"]].map(ToString::to_string),
+        ["true", "5010", "1"]
+    );
+    let after = node.admin_ok(&["dump"]);
+    assert!(before.split("\n\n").all(|entry| after.contains(entry)), "{before}");
+    assert_eq!(entries(&after), 5_013);
+    for other in &cluster.nodes {
+        let found =
+            Client::admin(other.ldap).and_then(|mut own| own.search(&search(SUFFIX, "(|(ou=child)(uid=user.9))")));
+        assert_eq!(found.expect("an answer").entries.len(), 2);
+    }
+    stop_equal(&mut cluster.nodes);
+}
+
+#[test]
+fn a_large_load_does_not_block_a_directory_with_an_account() {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let (node, first) = (&cluster.nodes[0], cluster.path().join("first.ldif"));
+    peons::people(1, &first);
+    load(node, &[text(&first)]);
+    assert_eq!(load(node, &[text(&more(&cluster, 5_000))])["bulk"], false);
 }
 
 #[test]

@@ -54,13 +54,12 @@ pub use search::explain_access::AccessExplanation;
 pub use search::exposure::Exposure;
 pub use search::feed::{Feed, Update};
 pub use search::history::HistoryExtent;
-pub use search::lookup::BindTarget;
+pub use search::lookup::{BindBuffers, BindTarget};
 pub use search::plan;
 pub use search::request::{Check, Dereference, Extras, Flow, PlanMemo, SearchOutcome, SearchRequest, SearchSummary};
 pub use search::root_dse::ServerAttributes;
 pub use search::selection::Selection;
 pub use search::sort::{ListPosition, ListTarget, ListView, SortKey, Sorter};
-pub use search::virtuals::Virtuals;
 pub use search::walk::{Walk, WalkedEntry};
 pub use settings::{
     ACCESS_RULES, AUTHZ_REGEXP, CONFORMANCE_LEVEL, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, Mechanism,
@@ -73,6 +72,7 @@ pub use state::view::ReadView;
 pub use tree::naming_context::NamingContext;
 pub use tree::scope::Scope;
 pub use tree::stamp::generalized_time;
+pub use tree::virtuals::Virtuals;
 pub use tree::well_known::SUBSCHEMA_DN;
 pub use whole::consistency::CheckReport;
 pub use whole::incoming::{Incoming, Placed};

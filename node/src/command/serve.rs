@@ -170,7 +170,8 @@ const CLUSTER_THREADS: usize = 1;
 /// | All data in memory       | 36,300 | 34,500 |        | 30,000 |        |
 ///
 /// One worker per core, with a spare thread taking over during each read, was slower than 6
-/// workers.
+/// workers. One reactor per core, each with its own connections, is 6% faster with all data in
+/// memory, but 13% slower without, and its 99th percentile in memory is nearly twice as high.
 fn client_threads() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from) * 2 + 2
 }

@@ -23,6 +23,12 @@ const RESERVE_BYTES_MAX: u64 = 1 << 30;
 /// The reserve also covers this many log files, because they are preallocated at full size.
 const RESERVE_LOG_FILES: u64 = 2;
 
+/// Returns how much space old versions may take before the store asks for a checkpoint. Deletions
+/// on a full disk need that much, so it is a small part of the reserve.
+pub fn deferred_bytes(folder: &Path) -> u64 {
+    (space(folder).map_or(0, |space| space.size_bytes) / RESERVE_SHARE / 4).clamp(64 << 20, RESERVE_BYTES_MAX / 4)
+}
+
 /// Returns whether free space is below the reserve. `log_file_bytes` is the size of one log file.
 pub fn is_low_on_space(folder: &Path, log_file_bytes: u64) -> bool {
     space(folder).is_some_and(|space| space.free_bytes < reserve_bytes(space.size_bytes, log_file_bytes))

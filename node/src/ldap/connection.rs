@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bindery_directory::{Identity, Mechanism, Peer, PlanMemo, ReadLevel, ReadView};
+use bindery_directory::{BindBuffers, Identity, Mechanism, Peer, PlanMemo, ReadLevel, ReadView};
 use bindery_model::schema::Schema;
 
 use super::controls::RequestControls;
@@ -46,6 +46,8 @@ pub struct Connection {
     /// The client must change its password before it may do anything else.
     pub(super) must_change: bool,
     pub(super) last_login: LastLogin,
+    /// What the next bind can reuse, while the connection is active.
+    pub(super) last_bind: BindBuffers,
     /// The account and the log index at which its access was last found to have no end.
     unrestricted: Option<(u64, u64)>,
     /// Encoded responses that have not been sent yet.
@@ -86,6 +88,7 @@ impl Connection {
             long_search: None,
             must_change: false,
             last_login: LastLogin::Never,
+            last_bind: BindBuffers::default(),
             unrestricted: None,
             output: Vec::new(),
             paged_memo: None,
@@ -112,6 +115,14 @@ impl Connection {
         if let Some(transaction) = &mut self.transaction {
             transaction.expire();
         }
+    }
+
+    /// Discards the client's identity, as every bind does even if it fails (RFC 4513 4).
+    pub(super) fn forget_identity(&mut self) {
+        if let Identity::User { dn, .. } = std::mem::replace(&mut self.identity, Identity::Anonymous) {
+            self.last_bind.dn = dn;
+        }
+        (self.must_change, self.transaction) = (false, None);
     }
 
     /// Gives the client the rights of `other` until the request ends.

@@ -7,6 +7,22 @@ use bindery_wire::filter::{self as wire, Piece};
 // The model's depth counts the innermost item as well as the operators around it.
 const _: () = assert!(Limits::DEFAULT.filter_depth < MAX_REQUEST_DEPTH);
 
+/// Works like [`filter`], and reuses the buffers of `spare` if it is the same kind of item.
+pub fn filter_reusing(given: &wire::Filter<'_>, spare: Filter) -> Filter {
+    match (given, spare) {
+        (wire::Filter::Equality(a), Filter::Equality { mut description, mut value }) => {
+            a.attribute.clone_into(&mut description);
+            a.value.clone_into(&mut value);
+            Filter::Equality { description, value }
+        }
+        (wire::Filter::Present(given), Filter::Present { mut description }) => {
+            (*given).clone_into(&mut description);
+            Filter::Present { description }
+        }
+        _ => filter(given),
+    }
+}
+
 /// Converts a filter. The decoder has already limited its depth and size.
 pub fn filter(filter: &wire::Filter<'_>) -> Filter {
     match filter {

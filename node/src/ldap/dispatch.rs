@@ -1,7 +1,6 @@
 //! Serves one LDAP message: decodes it, checks its controls, runs the operation and encodes the
 //! response.
 
-use bindery_directory::Identity;
 use bindery_directory::command::Command;
 use bindery_wire::extended::decode_cancel;
 use bindery_wire::limits::Limits;
@@ -17,6 +16,7 @@ use super::connection::Connection;
 use super::controls::RequestControls;
 use super::long_search;
 use super::op;
+use super::op::search::RunningSearch;
 use super::op::update::Update;
 use super::respond::{self, Answer};
 use crate::limits;
@@ -39,8 +39,8 @@ pub enum Step {
     Disconnect,
 }
 
-/// Serves one complete message.
-pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
+/// Serves one complete message. A search reuses the memory of `last_search`.
+pub async fn serve(connection: &mut Connection, bytes: &[u8], last_search: &mut Option<Box<RunningSearch>>) -> Step {
     let mut decoded = RequestMessage::decode(bytes, &Limits::DEFAULT);
     if let Some(id) = long_search(connection, &decoded, bytes.len()) {
         decoded = match Box::pin(admit_long_search(connection, bytes)).await {
@@ -69,10 +69,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
         return Step::Disconnect;
     }
     if let Request::Bind(_) = &message.request {
-        // RFC 4513 4: a bind discards the previous identity, even if it fails.
-        connection.identity = Identity::Anonymous;
-        connection.must_change = false;
-        connection.transaction = None;
+        connection.forget_identity();
     }
     let server = &connection.server;
     let controls =
@@ -106,7 +103,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
     // Box the futures of rare or slow operations. Otherwise the future of every read would be as
     // large as that of the largest write.
     let (tag, answer) = match &message.request {
-        Request::Search(request) => match op::search::start(connection, id, request, &controls).await {
+        Request::Search(request) => match op::search::start(connection, id, request, &controls, last_search).await {
             Ok(search) => return Step::Search(search),
             Err(answer) => (ResponseTag::SearchDone, answer),
         },

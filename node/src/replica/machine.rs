@@ -256,7 +256,11 @@ impl Machine for DirectoryMachine {
         if let Err(error) = self.directory.compact() {
             tracing::warn!(%error, "the store file could not be compacted");
         }
-        self.directory.checkpoint().map_err(failed("checkpoint"))?;
+        match self.directory.checkpoint() {
+            // The log is kept until the store has been repaired.
+            Err(error) if error.is_damage() => return Ok(()),
+            taken => taken.map_err(failed("checkpoint"))?,
+        };
         let mut checkpoints = self.checkpoints.lock();
         checkpoints.count += 1;
         checkpoints.last = Instant::now();

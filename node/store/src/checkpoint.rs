@@ -20,7 +20,7 @@ pub struct CheckpointInfo {
 }
 
 /// Runs one checkpoint. `DESIGN.md` describes the steps and the crash cases.
-pub fn checkpoint(shared: &Shared) -> Result<CheckpointInfo, StoreError> {
+pub fn checkpoint(shared: &Shared, chosen: impl FnOnce()) -> Result<CheckpointInfo, StoreError> {
     let mut running = shared.checkpoint.lock();
     shared.file.usable()?;
     let newest = running.newest().clone();
@@ -41,6 +41,7 @@ pub fn checkpoint(shared: &Shared) -> Result<CheckpointInfo, StoreError> {
         let pointer = PagePtr { block, order, generation: version.generation };
         (version, (pointer, payload), words)
     };
+    chosen();
     let next = Meta {
         number: newest.number + 1,
         generation: version.generation,

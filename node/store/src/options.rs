@@ -14,6 +14,9 @@ pub struct StoreOptions {
     pub allocator: AllocatorKind,
     /// When to write dirty pages in the background. The default is off.
     pub trickle: Trickle,
+    /// Deferred space makes a checkpoint due only above this size. With too little, random writes
+    /// to a small store keep a checkpoint running, and each of them costs a whole page.
+    pub deferred_bytes: u64,
 }
 
 impl StoreOptions {
@@ -24,6 +27,11 @@ impl StoreOptions {
 
 impl Default for StoreOptions {
     fn default() -> Self {
-        StoreOptions { arena_bytes: 64 << 20, allocator: AllocatorKind::Buddy, trickle: Trickle::Off }
+        StoreOptions {
+            arena_bytes: 64 << 20,
+            allocator: AllocatorKind::Buddy,
+            trickle: Trickle::Off,
+            deferred_bytes: 64 << 20,
+        }
     }
 }

@@ -18,9 +18,6 @@ use crate::view::View;
 /// A checkpoint is due when this share (1/n) of the frames is dirty.
 const DIRTY_CEILING_SHARE: u64 = 4;
 
-/// Deferred space triggers a checkpoint only above this size (64 MiB).
-const DEFERRED_CEILING_BLOCKS: u64 = 1 << 14;
-
 /// Relocation starts when at least 16 MiB and 1/`FREE_SHARE` of the file are free. A smaller gain
 /// is not worth rewriting pages.
 const MIN_FREE_BLOCKS: u64 = 1 << 12;
@@ -32,6 +29,8 @@ const HEADROOM_SHARE: u64 = 16;
 #[derive(Clone)]
 pub struct Store {
     shared: Arc<Shared>,
+    /// See [`StoreOptions::deferred_bytes`].
+    deferred_blocks: u64,
 }
 
 impl Store {
@@ -40,7 +39,8 @@ impl Store {
         if options.arena_bytes < StoreOptions::MIN_ARENA_BYTES {
             return Err(StoreError::Options("arena_bytes is below the minimum"));
         }
-        Ok(Store { shared: Arc::new(open::open(&*files, path, &options)?) })
+        let deferred_blocks = options.deferred_bytes / crate::layout::BLOCK_BYTES as u64;
+        Ok(Store { shared: Arc::new(open::open(&*files, path, &options)?), deferred_blocks })
     }
 
     /// Returns a view of the newest published version.
@@ -59,7 +59,13 @@ impl Store {
     /// Makes the newest published version durable, unless it already is. Readers and the writer
     /// keep running, but a second checkpoint waits.
     pub fn checkpoint(&self) -> Result<CheckpointInfo, StoreError> {
-        checkpoint::checkpoint(&self.shared)
+        self.checkpoint_with(|| ())
+    }
+
+    /// Works like [`Store::checkpoint`], and calls `chosen` before the slow part. Later commits
+    /// are not part of the checkpoint.
+    pub fn checkpoint_with(&self, chosen: impl FnOnce()) -> Result<CheckpointInfo, StoreError> {
+        checkpoint::checkpoint(&self.shared, chosen)
     }
 
     /// Returns the labels of the older and the newer durable checkpoint. The older is `None` if
@@ -80,14 +86,16 @@ impl Store {
         self.shared.file.usable().is_err()
     }
 
-    /// Returns whether a checkpoint is due, because over a quarter of the frames are dirty or over
-    /// a quarter of the used space (and more than 64 MiB) is deferred.
+    /// Returns whether a checkpoint is due, because dirty pages crowd the cache or over a quarter
+    /// of the used space (and more than [`StoreOptions::deferred_bytes`]) is deferred.
     pub fn needs_checkpoint(&self) -> bool {
-        if self.shared.cache.dirty_frames() * DIRTY_CEILING_SHARE > self.shared.cache.frame_count() {
+        let (cache, dirty) = (&self.shared.cache, self.shared.cache.dirty_frames());
+        // While many frames are free, no reader has to write a dirty page to get one.
+        if dirty * DIRTY_CEILING_SHARE > cache.frame_count() && dirty > cache.free_frames() {
             return true;
         }
         let space = self.shared.space.lock().counts();
-        space.deferred > DEFERRED_CEILING_BLOCKS && space.deferred * DIRTY_CEILING_SHARE > space.used
+        space.deferred > self.deferred_blocks && space.deferred * DIRTY_CEILING_SHARE > space.used
     }
 
     /// Returns the block to pass to [`WriteTxn::relocate`] so that later checkpoints can truncate

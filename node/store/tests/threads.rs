@@ -36,7 +36,7 @@ fn check(bytes: &[u8], key: u64) -> u64 {
 fn stress(allocator: AllocatorKind, trickle: Trickle, frames: usize, readers: usize, time: Duration) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("store");
-    let options = StoreOptions { arena_bytes: frames * 4096, allocator, trickle };
+    let options = StoreOptions { arena_bytes: frames * 4096, allocator, trickle, ..StoreOptions::default() };
     let store = Store::open(Arc::new(OsFiles), &path, options.clone()).unwrap();
     let mut txn = store.begin();
     for key in 0..KEYS {

@@ -477,7 +477,7 @@ impl Driver {
         let floor = self.history.floor();
         for node in &self.nodes {
             let directory = node.directory.lock().clone().ok_or("a node does not run")?;
-            let view = directory.view();
+            let view = directory.settled().map_err(|error| error.to_string())?;
             for dn in self.history.names() {
                 self.history.read(&look(node, &view, &dn, floor), true);
             }

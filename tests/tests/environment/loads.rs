@@ -57,7 +57,8 @@ fn an_entry_too_large_for_the_log_is_reported_before_anything_is_added() {
     // The first record is within the limit as LDIF, but not as a command.
     for bytes in [20 << 20, 21 << 20] {
         let ldif = person("small", HASH) + &head + &"x".repeat(bytes - head.len());
-        let output = node.admin(&["load", &file(node, "input.ldif", ldif)]);
+        // The option rules out a bulk load, which bypasses the log and has no such limit.
+        let output = node.admin(&["load", "--existing", "replace", &file(node, "input.ldif", ldif)]);
         fails(&output, "add those with ldapmodify");
         assert_eq!(found(node, "(uid=*)"), Some(0));
     }

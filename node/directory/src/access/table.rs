@@ -176,8 +176,9 @@ impl Table {
     }
 
     /// Returns whether the rights on an attribute can depend on its options or values.
+    #[inline]
     pub(crate) fn is_detailed(&self, attribute: AttrId) -> bool {
-        self.detail(attribute).is_some()
+        !self.details.is_empty() && self.detail(attribute).is_some()
     }
 
     /// Returns both [`Bounds`] of an attribute without options, and with each list that a rule

@@ -117,7 +117,6 @@ impl Batch {
                 self.deltas.write(&mut self.txn)?;
             }
         }
-        self.deltas.write(&mut self.txn)?;
         self.state.save(&mut self.txn)?;
         Ok((replies, switch))
     }

@@ -7,6 +7,7 @@ use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::index::maintain::Deltas;
 use crate::settings::{Configuration, IdRange};
 use crate::state::counters::State;
+use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
 use crate::tree::naming_context;
@@ -59,9 +60,11 @@ pub(crate) fn find(batch: &Batch, context: &Context, name: &Name) -> Result<u64,
 }
 
 impl Batch {
-    /// Begins a batch. It writes its index changes early when they exceed `index_changes_bytes`.
-    pub(crate) fn new(txn: WriteTxn, config: Arc<Configuration>, state: State, index_changes_bytes: usize) -> Batch {
-        let deltas = Deltas::new(index_changes_bytes, config.unique.trees(&config.indexes));
+    /// Begins a batch on top of `view`. It writes its index changes early when they exceed
+    /// `index_changes_bytes`.
+    pub(crate) fn new(txn: WriteTxn, view: &ReadView, state: State, index_changes_bytes: usize) -> Batch {
+        let config = view.config.clone();
+        let deltas = Deltas::new(view.store.backlog.clone(), index_changes_bytes, config.unique.trees(&config.indexes));
         Batch {
             txn,
             operational: Operational::find(&config.schema),
@@ -174,7 +177,7 @@ impl Batch {
     /// Returns the RDN part of the key of `name` in the `DN` tree. A suffix uses its whole DN.
     pub(crate) fn leaf_key(&self, name: &NormDn) -> Vec<u8> {
         match self.config.settings.naming_context_of(name) {
-            Some(context) if context.norm == *name => naming_context::suffix_rdn_key(name),
+            Some(context) if context.norm == *name => naming_context::suffix_rdn_key(name).into_vec(),
             _ => name.rdns().first().map(|rdn| rdn.as_bytes().to_vec()).unwrap_or_default(),
         }
     }

@@ -1,6 +1,6 @@
 //! Maintains the stored operational attributes (RFC 4512 3.4, RFC 4530 and OpenLDAP's `entryCSN`).
 //!
-//! Those that are computed on read, such as `entryDN`, are in `search::virtuals`.
+//! Those that are computed on read, such as `entryDN`, are in `tree::virtuals`.
 
 use super::context::Context;
 use crate::settings::Settings;

@@ -9,7 +9,7 @@ use crate::command::{AttributeValues, ReadEntry, ReadWanted};
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::groups::{GroupCache, Groups};
 use crate::search::selection::Selection;
-use crate::search::virtuals::Virtuals;
+use crate::tree::virtuals::Virtuals;
 use crate::tree::{dit, stored};
 use bindery_model::entry::AttributeDescription;
 use prost::Message;

@@ -37,7 +37,10 @@ struct Differences<'a> {
 
 /// Returns the values of `these` that `those` lacks.
 fn missing_from<'a>(those: &[Vec<u8>], these: &'a [Vec<u8>]) -> Vec<&'a Vec<u8>> {
-    let those: BTreeSet<_> = if these.is_empty() { BTreeSet::new() } else { those.iter().collect() };
+    if those.len() <= 1 || these.len() <= 1 {
+        return these.iter().filter(|value| !those.contains(value)).collect();
+    }
+    let those: BTreeSet<_> = those.iter().collect();
     these.iter().filter(|value| !those.contains(value)).collect()
 }
 

@@ -13,6 +13,9 @@ pub struct LoadBegin {
     /// name must have been interrupted.
     #[prost(string, tag = "2")]
     pub loader: String,
+    /// The directory may be a skeleton, whose entries the load keeps. Needs feature level 5.
+    #[prost(bool, tag = "3")]
+    pub keeps_skeleton: bool,
 }
 
 /// Extends the lease of a bulk load.
@@ -72,6 +75,9 @@ pub struct LoadBegun {
     /// Id of the first entry.
     #[prost(uint64, tag = "6")]
     pub first_id: u64,
+    /// See [`LoadTerms::first_ordinal`].
+    #[prost(uint64, tag = "7")]
+    pub first_ordinal: u64,
 }
 
 /// The parameters that [`LoadBegin`] sets for all entries of a load.
@@ -83,8 +89,10 @@ pub struct LoadTerms {
     pub time_us: u64,
     /// The random bytes of the command's stamp.
     pub random: [u8; 16],
-    /// Id of the first entry.
+    /// An entry's id is this plus its ordinal.
     pub first_id: u64,
+    /// The ordinal at which the input begins. The lower ones belong to the entries of a skeleton.
+    pub first_ordinal: u64,
 }
 
 /// XXH3-128 over the content of a bundle.

@@ -4,19 +4,24 @@ use crate::change::apply::Switch;
 use crate::change::batch::Batch;
 use crate::command::LogEntry;
 use crate::error::DirectoryError;
+use crate::index::maintain;
 use crate::state::applied::{Applied, applied_at, label};
 use crate::state::counters::State;
 use crate::state::meta;
 use crate::state::view::ReadView;
+use crate::tree::backlog::Backlog;
 use crate::tree::position::LogPosition;
+use crate::tree::records::Published;
 use crate::whole::consistency::{self, CheckReport};
 use crate::whole::install::{self, Source};
 use crate::whole::load_store::{self, LoadWriter};
 use crate::whole::snapshot::SnapshotReader;
 use arc_swap::ArcSwap;
-use bindery_store::{CheckpointInfo, Damage, FileSystem, Store, StoreError, StoreOptions, StoreStats, VerifyReport};
+use bindery_store::{
+    CheckpointInfo, Damage, FileSystem, Store, StoreError, StoreOptions, StoreStats, TreeId, VerifyReport, WriteTxn,
+};
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -81,7 +86,7 @@ impl Version {
         options: StoreOptions,
     ) -> Result<Version, DirectoryError> {
         let store = Store::open(files, path, options)?;
-        let view = store.view();
+        let view = Published::settled(store.view());
         let state = State::load(&view)?;
         let config = Arc::new(meta::load_configuration(&view, state.feature_level)?);
         let view = ReadView::new(view, config, Arc::default(), &state);
@@ -115,10 +120,60 @@ impl Directory {
         })))
     }
 
-    /// Returns the newest version and the store that holds it.
-    pub(crate) fn store_and_view(&self) -> (Store, ReadView) {
-        let version = self.0.current.load();
-        (version.store.clone(), version.view.clone())
+    /// Returns a view of the newest version, after writing the backlog of its indexes. Its trees
+    /// then depend only on the log.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn settled(&self) -> Result<ReadView, DirectoryError> {
+        Ok(self.store_and_view()?.1)
+    }
+
+    /// Works like [`Directory::settled`], and also returns the store.
+    pub(crate) fn store_and_view(&self) -> Result<(Store, ReadView), DirectoryError> {
+        let version = self.settled_version()?;
+        Ok((version.store.clone(), version.view.clone()))
+    }
+
+    fn settled_version(&self) -> Result<Arc<Version>, DirectoryError> {
+        let version = self.0.current.load_full();
+        if version.view.store.backlog.is_empty() { Ok(version) } else { Ok(self.settle()?.1) }
+    }
+
+    /// Writes the whole backlog. The version stays the newest while the returned lock is held.
+    fn settle(&self) -> Result<(MutexGuard<'_, bool>, Arc<Version>), DirectoryError> {
+        // Let apply run between the trees, and so leave little for the last step.
+        for tree in self.inspect(|view| view.store.backlog.trees()) {
+            let usable = self.0.usable.lock();
+            self.write_backlog(*usable, &[tree])?;
+            MutexGuard::unlock_fair(usable);
+        }
+        let usable = self.0.usable.lock();
+        self.write_backlog(*usable, &self.inspect(|view| view.store.backlog.trees()))?;
+        Ok((usable, self.0.current.load_full()))
+    }
+
+    /// The caller must hold the writer lock.
+    fn write_backlog(&self, is_usable: bool, trees: &[TreeId]) -> Result<(), DirectoryError> {
+        if trees.is_empty() {
+            return Ok(());
+        }
+        if !is_usable {
+            return Err(StoreError::Poisoned.into());
+        }
+        let version = self.0.current.load_full();
+        let (mut txn, mut backlog) = (version.store.begin(), version.view.store.backlog.clone());
+        trees.iter().try_for_each(|tree| maintain::write_backlog(&mut txn, &mut backlog, *tree))?;
+        self.republish(&version, txn, backlog)
+    }
+
+    /// Replaces `version` with the result of `txn`, which has the same content.
+    fn republish(&self, version: &Version, txn: WriteTxn, backlog: Backlog) -> Result<(), DirectoryError> {
+        let Version { store, view, state } = version;
+        let published = Published::new(txn.commit(&label(state.applied))?, backlog);
+        let view = ReadView::new(published, view.config.clone(), view.names.clone(), state);
+        self.0.current.store(Arc::new(Version { store: store.clone(), view, state: state.clone() }));
+        Ok(())
     }
 
     /// Checks the store's pages, and then that entries, names, parents, values and indexes agree.
@@ -127,7 +182,7 @@ impl Directory {
     /// # Errors
     /// Fails if the store does. A corrupt page ends the check.
     pub fn check(&self, progress: &mut dyn FnMut(u64, u64)) -> Result<CheckReport, DirectoryError> {
-        let (store, view) = self.store_and_view();
+        let (store, view) = self.store_and_view()?;
         consistency::check(&store, &view, progress)
     }
 
@@ -174,8 +229,8 @@ impl Directory {
     /// Applies entries in one transaction, stopping before the first valid `LoadCommit`.
     fn apply_batch(&self, entries: &[LogEntry]) -> Result<(Vec<Bytes>, Option<Switch>), DirectoryError> {
         let version = self.0.current.load_full();
-        let (config, state) = (version.view.config.clone(), version.state.clone());
-        let mut batch = Batch::new(version.store.begin(), config, state, self.0.options.index_changes_bytes);
+        let index_changes_bytes = self.0.options.index_changes_bytes;
+        let mut batch = Batch::new(version.store.begin(), &version.view, version.state.clone(), index_changes_bytes);
         let damaged_reads = version.store.damaged_reads();
         let ran = batch.run(entries);
         // A failed read must never turn into a refusal: the other nodes would apply that command.
@@ -185,8 +240,9 @@ impl Directory {
             return Err(StoreError::Corrupt { block, what }.into());
         }
         let (replies, switch) = ran?;
-        let Batch { txn, config, state, .. } = batch;
-        let store = txn.commit(&label(state.applied))?;
+        let Batch { mut txn, config, state, deltas, .. } = batch;
+        let backlog = deltas.finish(&mut txn)?;
+        let store = Published::new(txn.commit(&label(state.applied))?, backlog);
         let view = ReadView::new(store, config, version.view.names.clone(), &state);
         let load_of = |state: &State| state.load.as_ref().map(|load| load.index);
         let gave_up = load_of(&version.state).is_some() && load_of(&version.state) != load_of(&state);
@@ -248,10 +304,12 @@ impl Directory {
     /// Makes the newest version durable. May run concurrently with readers and apply.
     ///
     /// # Errors
-    /// Fails if the store does. The store then accepts no more writes.
+    /// Fails if the store does. Unless the cause is a corrupt page, the store then accepts no more
+    /// writes.
     pub fn checkpoint(&self) -> Result<CheckpointInfo, DirectoryError> {
-        let store = self.0.current.load().store.clone();
-        Ok(store.checkpoint()?)
+        // A checkpoint must lack nothing, so apply waits until the store has chosen this version.
+        let (usable, store) = self.settle().map(|(usable, version)| (usable, version.store.clone()))?;
+        Ok(store.checkpoint_with(|| drop(usable))?)
     }
 
     /// Moves a bounded number of pages from the end of the file into free space, if much of the
@@ -272,10 +330,7 @@ impl Directory {
             if step == 0 {
                 break;
             }
-            let store = txn.commit(&label(version.state.applied))?;
-            let view = ReadView { store, ..version.view.clone() };
-            let next = Version { store: version.store.clone(), view, state: version.state.clone() };
-            self.0.current.store(Arc::new(next));
+            self.republish(&version, txn, version.view.store.backlog.clone())?;
             moved += step;
             if position.is_none() {
                 break;
@@ -335,7 +390,7 @@ impl Directory {
 
     /// Returns a reader that streams the newest version as a snapshot.
     pub fn snapshot(&self) -> Result<SnapshotReader, DirectoryError> {
-        let version = self.0.current.load_full();
+        let version = self.settled_version()?;
         let applied = applied_at(&version.view, version.state.applied)?;
         SnapshotReader::new(version.view.store.clone(), applied)
     }

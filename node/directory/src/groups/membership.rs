@@ -325,7 +325,7 @@ impl<'a, R: Records> Groups<'a, R> {
         {
             return Ok(posting::read(records, tree, &record_key(Kind::Equality, class.oid.as_bytes()), 0)?);
         }
-        let (mut groups, mut cursor) = (Vec::new(), records.records(ID2ENTRY));
+        let (mut groups, mut cursor) = (Vec::new(), records.scan(ID2ENTRY));
         let mut found = cursor.seek_first()?;
         while found {
             let id = tables::parse_u64(cursor.key()).unwrap_or_default();

@@ -113,7 +113,7 @@ impl History {
 
     /// Returns whether `mark` belongs to this history, and every later change is still in it.
     pub(crate) fn continues(&self, records: &impl Records, mark: Mark) -> Result<bool, DirectoryError> {
-        let mut cursor = records.records(HISTORY).keys_only();
+        let mut cursor = records.scan(HISTORY).keys_only();
         let found = cursor.seek(&Position { mark, ordinal: 0 }.key())?;
         Ok(mark == self.floor.mark || found && Position::from_key(cursor.key()).is_some_and(|own| own.mark == mark))
     }
@@ -124,7 +124,7 @@ impl History {
         records: &impl Records,
         after: Position,
     ) -> Result<Option<(Position, ChangeRecord)>, DirectoryError> {
-        let mut cursor = records.records(HISTORY);
+        let mut cursor = records.scan(HISTORY);
         let mut key = after.key();
         key.push(0);
         if !cursor.seek(&key)? {

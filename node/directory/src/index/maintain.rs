@@ -1,35 +1,40 @@
 //! Buffers the index changes of a batch, so that they are merged into each posting list together.
 //!
-//! Commands rarely read an index, so most changes can wait until the batch ends. If an id changes
-//! several times in one list, the last change wins.
+//! Commands rarely read an index, so most changes can wait. When the batch ends, they join the
+//! backlog, which is written once a tree has collected enough. If an id changes several times in
+//! one list, the last change wins.
 //!
 //! The equality lists of unique attributes are written after each command, because the next
 //! command checks them for duplicates. This is cheap, since they are short and were just read.
 
 use super::definition::{Index, Indexes};
-use super::idset::IdSet;
 use super::keys;
 use super::posting::ListWriter;
 use super::record::Kind;
 use super::types::IndexTypes;
 use crate::error::DirectoryError;
 use crate::pace::yield_cpu_at;
+use crate::tree::backlog::{Backlog, Change, Edit, Run, compare_tails, head_of};
 use bindery_model::entry::{Attribute, Entry};
 use bindery_model::schema::{AttrId, Schema};
 use bindery_store::{TreeId, WriteTxn};
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 struct Delta {
-    /// The first eight bytes of the key. They decide most comparisons without touching the key.
-    prefix: u64,
+    /// See [`head_of`]. It decides most comparisons without touching the key.
+    head: u64,
     key_start: usize,
     key_len: u32,
-    add: bool,
+    edit: Edit,
     id: u64,
 }
 
-const PREFIX_BYTES: usize = size_of::<u64>();
+/// A tree's backlog is written when it has this many changes. That takes a few milliseconds, which
+/// other writes have to wait. A longer backlog would save little more.
+const BACKLOG_CHANGES: usize = 1024;
+
+/// Room for the changes of a few entries to one tree.
+const USUAL_DELTAS: usize = 32;
 
 /// The number of lists to write before yielding the CPU, about 0.5 ms of work.
 const LISTS_PER_YIELD: usize = 128;
@@ -40,6 +45,8 @@ const SMALL_ENTRY_BYTES: usize = 8 << 10;
 
 /// Pending changes to posting lists.
 pub(crate) struct Deltas {
+    /// The changes of earlier batches, which precede all others.
+    backlog: Backlog,
     keys: Vec<u8>,
     /// The changes to each tree, oldest first.
     lists: BTreeMap<TreeId, Vec<Delta>>,
@@ -53,9 +60,9 @@ pub(crate) struct Deltas {
 }
 
 impl Deltas {
-    /// Creates an empty buffer with a budget of about `bytes_max`.
-    pub(crate) fn new(bytes_max: usize, prompt_trees: Vec<TreeId>) -> Deltas {
-        Deltas { keys: Vec::new(), lists: BTreeMap::new(), prompt_trees, prompt: BTreeMap::new(), bytes_max }
+    /// Creates a buffer on top of `backlog`, with a budget of about `bytes_max`.
+    pub(crate) fn new(backlog: Backlog, bytes_max: usize, prompt_trees: Vec<TreeId>) -> Deltas {
+        Deltas { backlog, keys: Vec::new(), lists: BTreeMap::new(), prompt_trees, prompt: BTreeMap::new(), bytes_max }
     }
 
     /// Sets the trees whose equality lists are written after each command. The caller must write
@@ -67,19 +74,19 @@ impl Deltas {
     /// Buffers one change. During an index build, removals are also recorded in a separate tree,
     /// because the build may still deliver a list that it read before the removal.
     fn change_list(&mut self, index: &Index, key: &[u8], id: u64, add: bool) {
-        self.push(index.tree, key, id, add);
+        let edit = |add| if add { Edit::Add } else { Edit::Remove };
+        self.push(index.tree, key, id, edit(add));
         if let Some(removed) = index.removed {
-            self.push(removed, key, id, !add);
+            self.push(removed, key, id, edit(!add));
         }
     }
 
-    fn push(&mut self, tree: TreeId, key: &[u8], id: u64, add: bool) {
-        let key_start = self.keys.len();
+    fn push(&mut self, tree: TreeId, key: &[u8], id: u64, edit: Edit) {
+        let delta = Delta { head: head_of(key), key_start: self.keys.len(), key_len: key.len() as u32, edit, id };
         self.keys.extend_from_slice(key);
-        let prefix = (0..PREFIX_BYTES).fold(0, |prefix, at| prefix << 8 | u64::from(key.get(at).copied().unwrap_or(0)));
-        let prompt = self.prompt_trees.contains(&tree) && key.first() == Some(&(Kind::Equality as u8));
+        let prompt = key.first() == Some(&(Kind::Equality as u8)) && self.prompt_trees.contains(&tree);
         let lists = if prompt { &mut self.prompt } else { &mut self.lists };
-        lists.entry(tree).or_default().push(Delta { prefix, key_start, key_len: key.len() as u32, add, id });
+        lists.entry(tree).or_insert_with(|| Vec::with_capacity(USUAL_DELTAS)).push(delta);
     }
 
     /// Buffers the changes to all indexes when entry `id` changes from `old` to `new`. `old` is
@@ -128,7 +135,7 @@ impl Deltas {
             let mut buffer = |key: &[u8]| {
                 if add {
                     // A new entry cannot be in the `removed` tree.
-                    self.push(index.tree, key, id, true);
+                    self.push(index.tree, key, id, Edit::AddNew);
                 } else {
                     self.change_list(index, key, id, false);
                 }
@@ -147,7 +154,7 @@ impl Deltas {
         self.keys.len() + count * size_of::<Delta>() > self.bytes_max
     }
 
-    /// Discards all pending changes.
+    /// Discards the changes since the last [`Self::write`].
     pub(crate) fn discard(&mut self) {
         (self.keys, self.lists, self.prompt) = Default::default();
     }
@@ -155,22 +162,23 @@ impl Deltas {
     /// Discards the changes to a tree that has been dropped.
     pub(crate) fn forget(&mut self, tree: TreeId) {
         self.lists.remove(&tree);
+        self.backlog.take(tree);
     }
 
     /// Writes the changes of one index, so that apply can read it.
     pub(crate) fn write_one(&mut self, txn: &mut WriteTxn, tree: TreeId) -> Result<(), DirectoryError> {
         self.end_command(txn)?;
+        write_backlog(txn, &mut self.backlog, tree)?;
         write(txn, self.lists.remove_entry(&tree), &self.keys)
     }
 
-    /// Returns the pending additions to a list and the pending removals from it. Scans all pending
-    /// changes to the tree.
-    pub(crate) fn pending(&self, tree: TreeId, key: &[u8]) -> (IdSet, IdSet) {
-        let own = |delta: &&Delta| key_of(delta, &self.keys) == key;
-        let waiting = self.lists.get(&tree).into_iter().flatten();
-        let last: BTreeMap<u64, bool> = waiting.filter(own).map(|delta| (delta.id, delta.add)).collect();
-        let ids = |add| IdSet::from_sorted(last.iter().filter(|(_, own)| **own == add).map(|(id, _)| *id).collect());
-        (ids(true), ids(false))
+    /// Returns the last pending edit of each id in a list, ordered by id. Scans all of this
+    /// batch's changes to the tree.
+    pub(crate) fn pending(&self, tree: TreeId, key: &[u8]) -> Vec<Change> {
+        let own = self.lists.get(&tree).into_iter().flatten().filter(|delta| key_of(delta, &self.keys) == key);
+        let mut last = BTreeMap::from_iter(self.backlog.of(tree).changes(key));
+        last.extend(own.map(|delta| (delta.id, delta.edit)));
+        last.into_iter().collect()
     }
 
     /// Writes the changes that the next command must see.
@@ -181,7 +189,35 @@ impl Deltas {
     /// Writes all changes, ordered by tree and key.
     pub(crate) fn write(&mut self, txn: &mut WriteTxn) -> Result<(), DirectoryError> {
         self.end_command(txn)?;
+        self.backlog.trees().into_iter().try_for_each(|tree| write_backlog(txn, &mut self.backlog, tree))?;
         write(txn, std::mem::take(&mut self.lists), &std::mem::take(&mut self.keys))
+    }
+
+    /// Ends the batch, and returns the backlog of its version.
+    pub(crate) fn finish(mut self, txn: &mut WriteTxn) -> Result<Backlog, DirectoryError> {
+        self.end_command(txn)?;
+        // Old views keep their runs, so slow readers could otherwise use up the memory.
+        if self.backlog.bytes() >= self.bytes_max / 2 {
+            self.write(txn)?;
+        }
+        let mut limit = BACKLOG_CHANGES;
+        for (tree, mut list) in self.lists {
+            if list.len() > BACKLOG_CHANGES {
+                write_backlog(txn, &mut self.backlog, tree)?;
+                write(txn, [(tree, list)], &self.keys)?;
+                continue;
+            }
+            let key_bytes = list.iter().map(|delta| delta.key_len as usize).sum();
+            let mut run = Run::with_capacity(list.len(), key_bytes, list.len());
+            sorted(&mut list, &self.keys).for_each(|(key, changes)| run.push(key, changes));
+            self.backlog.push(tree, run);
+            if self.backlog.of(tree).len() > limit {
+                write_backlog(txn, &mut self.backlog, tree)?;
+                // Many trees fill at the same pace. Leave the others to the next batches.
+                limit = 2 * BACKLOG_CHANGES;
+            }
+        }
+        Ok(self.backlog)
     }
 }
 
@@ -189,14 +225,15 @@ fn key_of<'k>(delta: &Delta, keys: &'k [u8]) -> &'k [u8] {
     &keys[delta.key_start..delta.key_start + delta.key_len as usize]
 }
 
-fn compare_keys(a: &Delta, b: &Delta, keys: &[u8]) -> Ordering {
-    a.prefix.cmp(&b.prefix).then_with(|| {
-        if a.key_len.min(b.key_len) as usize <= PREFIX_BYTES {
-            // The shorter key is a prefix of the other.
-            a.key_len.cmp(&b.key_len)
-        } else {
-            key_of(a, keys).cmp(key_of(b, keys))
-        }
+/// Sorts the changes to one tree. Returns each key with the net change of each id.
+fn sorted<'a>(list: &'a mut [Delta], keys: &'a [u8]) -> impl Iterator<Item = (&'a [u8], impl Iterator<Item = Change>)> {
+    let compare =
+        |a: &Delta, b: &Delta| a.head.cmp(&b.head).then_with(|| compare_tails(key_of(a, keys), key_of(b, keys)));
+    // The sort must be stable, so that the last change to an id wins.
+    list.sort_by(|a, b| compare(a, b).then(a.id.cmp(&b.id)));
+    list.chunk_by(move |a, b| compare(a, b).is_eq()).map(|same| {
+        let net = |own: &[Delta]| Some((own[0].id, own[0].edit.then(own[own.len() - 1].edit)?));
+        (key_of(&same[0], keys), same.chunk_by(|a, b| a.id == b.id).filter_map(net))
     })
 }
 
@@ -205,18 +242,27 @@ fn write(
     lists: impl IntoIterator<Item = (TreeId, Vec<Delta>)>,
     keys: &[u8],
 ) -> Result<(), DirectoryError> {
+    lists.into_iter().try_for_each(|(tree, mut list)| write_lists(txn, tree, sorted(&mut list, keys)))
+}
+
+/// Moves the backlog of `tree` into the tree.
+pub(crate) fn write_backlog(txn: &mut WriteTxn, backlog: &mut Backlog, tree: TreeId) -> Result<(), DirectoryError> {
+    write_lists(txn, tree, backlog.take(tree).lists().map(|(key, changes)| (key, changes.iter().copied())))
+}
+
+fn write_lists<'k>(
+    txn: &mut WriteTxn,
+    tree: TreeId,
+    lists: impl Iterator<Item = (&'k [u8], impl Iterator<Item = Change>)>,
+) -> Result<(), DirectoryError> {
     let (mut writer, mut added, mut removed) = (ListWriter::default(), Vec::new(), Vec::new());
-    for (tree, mut list) in lists {
-        // The sort must be stable, so that the last change to an id wins.
-        list.sort_by(|a, b| compare_keys(a, b, keys).then(a.id.cmp(&b.id)));
-        for (at, same) in list.chunk_by(|a, b| compare_keys(a, b, keys).is_eq()).enumerate() {
-            yield_cpu_at(at, LISTS_PER_YIELD);
-            added.clear();
-            removed.clear();
-            for last in same.chunk_by(|a, b| a.id == b.id).filter_map(<[Delta]>::last) {
-                if last.add { added.push(last.id) } else { removed.push(last.id) }
-            }
-            writer.update(txn, tree, key_of(&same[0], keys), &removed, &added)?;
+    for (at, (key, changes)) in lists.enumerate() {
+        yield_cpu_at(at, LISTS_PER_YIELD);
+        added.clear();
+        removed.clear();
+        changes.for_each(|(id, edit)| if edit == Edit::Remove { removed.push(id) } else { added.push(id) });
+        if !added.is_empty() || !removed.is_empty() {
+            writer.update(txn, tree, key, &removed, &added)?;
         }
     }
     Ok(())

@@ -3,6 +3,8 @@
 //! The records of a list must depend only on its ids, never on the order of additions and
 //! removals. Replicas split the log into different batches, and must still end up with the same
 //! records and digests.
+//!
+//! Every function that takes `Records` also sees the backlog of the tree.
 
 mod stored;
 mod writer;
@@ -14,8 +16,10 @@ use self::stored::{bad_container, container, corrupt, header, read_chunks};
 use super::container::Container;
 use super::idset::{IdSet, Union, chunk_of, join, low_of};
 use super::record::{
-    CHUNK_SUFFIX, CHUNKS_END, Header, Kind, ORDERED_MAX, TAG_ONE, chunk_key, chunk_number, cut, record_key,
+    CHUNK_SUFFIX, CHUNKS_END, Header, Kind, LIST_MAX, ORDERED_MAX, TAG_ONE, chunk_key, chunk_number, cut, header_of,
+    record_key,
 };
+use crate::tree::backlog::{Change, Edit, Pending};
 use crate::tree::records::Records;
 use bindery_store::{Cursor, StoreError, TreeId, WriteTxn};
 use std::ops::Bound;
@@ -37,12 +41,38 @@ pub enum Peek {
     Empty,
     /// The only id.
     One(u64),
-    /// The number of ids.
+    /// The number of ids. For a long list with a backlog, this is an estimate.
     Many(u64),
+}
+
+impl Peek {
+    fn count(self) -> u64 {
+        match self {
+            Peek::Empty => 0,
+            Peek::One(_) => 1,
+            Peek::Many(count) => count,
+        }
+    }
 }
 
 /// Reads only the header of `key`. Returns the id if there is just one, and otherwise the count.
 pub fn peek(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<Peek, PostingError> {
+    let (stored, (additions, removals)) = (peek_stored(records, tree, key)?, records.pending(tree).counts(key));
+    if additions + removals == 0 {
+        return Ok(stored);
+    }
+    let estimate = stored.count().saturating_add(additions).saturating_sub(removals);
+    if estimate > LIST_MAX as u64 {
+        return Ok(Peek::Many(estimate));
+    }
+    Ok(match read(records, tree, key, 0)? {
+        IdSet::Empty => Peek::Empty,
+        IdSet::One(id) => Peek::One(id),
+        ids => Peek::Many(ids.len()),
+    })
+}
+
+fn peek_stored(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<Peek, PostingError> {
     let read = |bytes: &[u8]| match bytes.first() {
         Some(&TAG_ONE) => match Header::decode(bytes) {
             Some(Header::One(id)) => Some(Peek::One(id)),
@@ -57,8 +87,11 @@ pub fn peek(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<Peek, Po
     }
 }
 
-/// Returns the length of the list of `key`. Reads only the header.
+/// Returns the length of the list of `key`. Reads only the header, unless the list has a backlog.
 pub fn count(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<u64, PostingError> {
+    if records.pending(tree).counts(key) != (0, 0) {
+        return Ok(read(records, tree, key, 0)?.len());
+    }
     match records.record(tree, key, Header::count)? {
         None => Ok(0),
         Some(Some(count)) => Ok(count),
@@ -66,22 +99,39 @@ pub fn count(records: &impl Records, tree: TreeId, key: &[u8]) -> Result<u64, Po
     }
 }
 
-/// Returns the ids of `key`, skipping chunks that end before `from`.
-pub fn read(records: &impl Records, tree: TreeId, key: &[u8], from: u64) -> Result<IdSet, PostingError> {
-    match header(records, tree, key)? {
-        None => Ok(IdSet::Empty),
-        Some(Header::One(id)) => Ok(IdSet::One(id)),
-        Some(Header::List(ids)) => Ok(IdSet::from_sorted(ids)),
-        Some(Header::Chunked(_)) => read_chunks(records, tree, key, from),
+/// Returns `stored` after `changes`, which are ordered by id.
+pub fn changed(stored: IdSet, changes: &[Change]) -> IdSet {
+    let ids = |removes: bool| {
+        let own = changes.iter().filter(|(_, edit)| (*edit == Edit::Remove) == removes);
+        Some(IdSet::from_sorted(own.map(|(id, _)| *id).collect())).filter(|ids| !ids.is_empty())
+    };
+    let kept = match ids(true) {
+        Some(removed) => stored.and_not(&removed),
+        None => stored,
+    };
+    match ids(false) {
+        Some(added) => kept.or(&added),
+        None => kept,
     }
+}
+
+/// Returns the ids of `key`. The result may lack ids in chunks that end before `from`.
+pub fn read(records: &impl Records, tree: TreeId, key: &[u8], from: u64) -> Result<IdSet, PostingError> {
+    let stored = match header(records, tree, key)? {
+        None => IdSet::Empty,
+        Some(Header::One(id)) => IdSet::One(id),
+        Some(Header::List(ids)) => IdSet::from_sorted(ids),
+        Some(Header::Chunked(_)) => read_chunks(records, tree, key, from)?,
+    };
+    Ok(changed(stored, &records.pending(tree).changes(key)))
 }
 
 /// Returns the ids of `key` that are also in `within`. Reads only the chunks that `within` has.
 pub fn read_within(records: &impl Records, tree: TreeId, key: &[u8], within: &IdSet) -> Result<IdSet, PostingError> {
-    match header(records, tree, key)? {
-        None => Ok(IdSet::Empty),
-        Some(Header::One(id)) => Ok(within.and(&IdSet::One(id))),
-        Some(Header::List(ids)) => Ok(within.and(&IdSet::from_sorted(ids))),
+    let stored = match header(records, tree, key)? {
+        None => IdSet::Empty,
+        Some(Header::One(id)) => IdSet::One(id),
+        Some(Header::List(ids)) => IdSet::from_sorted(ids),
         Some(Header::Chunked(_)) => {
             let mut chunks = Vec::new();
             for chunk in within.chunks() {
@@ -89,13 +139,19 @@ pub fn read_within(records: &impl Records, tree: TreeId, key: &[u8], within: &Id
                     chunks.push((chunk, set));
                 }
             }
-            Ok(within.and(&IdSet::from_chunks(chunks)))
+            IdSet::from_chunks(chunks)
         }
-    }
+    };
+    let mut changes = records.pending(tree).changes(key);
+    changes.retain(|(id, _)| within.contains(*id));
+    Ok(changed(within.and(&stored), &changes))
 }
 
 /// Returns whether `id` is in the list of `key`.
 pub fn contains(records: &impl Records, tree: TreeId, key: &[u8], id: u64) -> Result<bool, PostingError> {
+    if let Some((_, edit)) = records.pending(tree).changes(key).iter().find(|(own, _)| *own == id) {
+        return Ok(*edit != Edit::Remove);
+    }
     Ok(match header(records, tree, key)? {
         None => false,
         Some(Header::One(own)) => own == id,
@@ -160,6 +216,13 @@ impl KeyRange {
         }
     }
 
+    /// Returns the keys in this range whose lists have a backlog, in ascending order.
+    fn changed_keys<'a>(&self, pending: Pending<'a>) -> Vec<&'a [u8]> {
+        let mut keys = pending.keys(self.start(), |key| self.is_past(key));
+        keys.retain(|key| self.holds(key));
+        keys
+    }
+
     fn start(&self) -> &[u8] {
         match &self.lower {
             Bound::Included(key) | Bound::Excluded(key) => key,
@@ -195,18 +258,23 @@ pub fn read_range(
     keys_left: &mut u64,
 ) -> Result<Option<IdSet>, PostingError> {
     let mut union = Union::default();
-    let mut cursor = records.records(tree);
+    let changed = range.changed_keys(records.pending(tree));
+    for key in &changed {
+        let Some(left) = keys_left.checked_sub(1) else { return Ok(None) };
+        *keys_left = left;
+        union.add(&read(records, tree, key, from)?);
+    }
+    let mut cursor = records.scan(tree);
     let mut valid = cursor.seek(range.start())?;
     while valid {
         let key = cursor.key();
-        let chunk = chunk_number(key);
-        let header = &key[..key.len() - if chunk.is_some() { CHUNK_SUFFIX } else { 0 }];
+        let (chunk, header) = (chunk_number(key), header_of(key));
         if range.is_past(header) {
             break;
         }
         let Some(left) = keys_left.checked_sub(1) else { return Ok(None) };
         *keys_left = left;
-        if range.holds(header) {
+        if range.holds(header) && changed.binary_search(&header).is_err() {
             match chunk {
                 Some(chunk) if chunk >= chunk_of(from) => union
                     .add_chunk(chunk, Container::decode(cursor.value()).map_err(|error| bad_container(tree, error))?),
@@ -240,9 +308,16 @@ pub fn count_range(
     range: &KeyRange,
     keys_max: usize,
 ) -> Result<RangeCount, PostingError> {
-    let mut count = 0u64;
-    let mut keys = 0;
-    let mut cursor = records.records(tree);
+    let changed = range.changed_keys(records.pending(tree));
+    let (mut count, mut keys) = (0u64, 0);
+    for key in &changed {
+        if keys == keys_max {
+            return Ok(RangeCount { count, complete: false });
+        }
+        keys += 1;
+        count = count.saturating_add(peek(records, tree, key)?.count());
+    }
+    let mut cursor = records.scan(tree);
     let mut valid = cursor.seek(range.start())?;
     let mut past = Vec::new();
     while valid {
@@ -254,7 +329,7 @@ pub fn count_range(
         if range.is_past(key) {
             break;
         }
-        if range.holds(key) {
+        if range.holds(key) && changed.binary_search(&key).is_err() {
             if keys == keys_max {
                 return Ok(RangeCount { count, complete: false });
             }
@@ -288,7 +363,13 @@ pub fn each_shared<E: From<PostingError>>(
     mut visit: impl FnMut(&[u8]) -> Result<bool, E>,
 ) -> Result<(), E> {
     let failed = PostingError::from;
-    let mut cursor = records.records(tree);
+    let changed = KeyRange::prefix(kind, &[]).changed_keys(records.pending(tree));
+    for key in &changed {
+        if count(records, tree, key)? > 1 && !visit(key)? {
+            return Ok(());
+        }
+    }
+    let mut cursor = records.scan(tree);
     let mut valid = cursor.seek(&[kind as u8]).map_err(failed)?;
     let mut past = Vec::new();
     while valid && cursor.key().first() == Some(&(kind as u8)) {
@@ -296,7 +377,8 @@ pub fn each_shared<E: From<PostingError>>(
             valid = found;
             continue;
         }
-        if header_count(tree, cursor.value())? > 1 && !visit(cursor.key())? {
+        let is_new = changed.binary_search(&cursor.key()).is_err();
+        if is_new && header_count(tree, cursor.value())? > 1 && !visit(cursor.key())? {
             break;
         }
         valid = cursor.next().map_err(failed)?;
@@ -334,12 +416,12 @@ pub fn visit_record(
 
 /// Returns the key of the first list in `range` that is not below `from`.
 pub fn first_key(
-    records: &impl Records,
+    records: &WriteTxn,
     tree: TreeId,
     range: &KeyRange,
     from: &[u8],
 ) -> Result<Option<Vec<u8>>, PostingError> {
-    let (mut cursor, mut past) = (records.records(tree), Vec::new());
+    let (mut cursor, mut past) = (records.scan(tree), Vec::new());
     let mut valid = cursor.seek(range.start().max(from))?;
     while valid && let Some(found) = pass_chunks(&mut cursor, &mut past)? {
         valid = found;

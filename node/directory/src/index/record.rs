@@ -22,6 +22,7 @@
 //! [`ORDERED_MAX`] bytes.
 
 use super::varint::{push_varint, take_varint};
+use smallvec::SmallVec;
 
 /// A list of up to this many ids is a single record, which is much smaller than a leaf page.
 pub const LIST_MAX: usize = 64;
@@ -110,6 +111,20 @@ pub fn record_key(kind: Kind, value: &[u8]) -> Vec<u8> {
     out
 }
 
+/// A header key that needs no allocation if it is short.
+pub type InlineKey = SmallVec<[u8; 64]>;
+
+/// Works like [`record_key`].
+pub fn inline_key(kind: Kind, value: &[u8]) -> InlineKey {
+    if !is_plain(value) {
+        return record_key(kind, value).into();
+    }
+    let mut key = InlineKey::new();
+    key.push(kind as u8);
+    key.extend_from_slice(value);
+    key
+}
+
 pub(super) fn chunk_key(key: &[u8], chunk: u64) -> Vec<u8> {
     let mut out = Vec::with_capacity(key.len() + CHUNK_SUFFIX);
     write_chunk_key(key, chunk, &mut out);
@@ -133,6 +148,11 @@ pub(super) fn chunk_number(key: &[u8]) -> Option<u64> {
         return None;
     }
     Some(number.iter().fold(0, |chunk, byte| chunk << 8 | u64::from(*byte)))
+}
+
+/// Returns the header key of the list that the record with this key belongs to.
+pub(super) fn header_of(key: &[u8]) -> &[u8] {
+    &key[..key.len() - if is_chunk(key) { CHUNK_SUFFIX } else { 0 }]
 }
 
 /// A decoded header record.

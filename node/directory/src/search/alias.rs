@@ -13,9 +13,9 @@ use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
+use crate::tree::records::Published;
 use crate::tree::scope::{self, SUBTREE_LISTED, Scope};
 use crate::tree::tables::ROOT_ID;
-use bindery_store::View;
 use std::collections::BTreeSet;
 
 /// Which aliases a search follows.
@@ -62,7 +62,7 @@ impl Beyond {
 impl ReadView {
     /// Dereferences the aliases in `name` that the requester may see, and returns the resulting
     /// DN.
-    pub(crate) fn follow(&self, mut name: Name, asker: &Asker<'_, View>) -> Result<Name, OpError> {
+    pub(crate) fn follow(&self, mut name: Name, asker: &Asker<'_, Published>) -> Result<Name, OpError> {
         // The matched DN is that of the last alias followed (RFC 4511 4.1.9).
         let problem = |alias: u64, what: &str| match self.dn_of(alias) {
             Ok(matched_dn) => OpError { matched_dn, ..OpError::new(OpErrorKind::AliasProblem, what) },
@@ -109,7 +109,12 @@ impl ReadView {
 
     /// Collects the targets of the aliases in scope, transitively. Ignores dangling aliases, and
     /// returns `None` if there are no targets.
-    pub(crate) fn beyond(&self, base: u64, scope: Scope, asker: &Asker<'_, View>) -> Result<Option<Beyond>, OpError> {
+    pub(crate) fn beyond(
+        &self,
+        base: u64,
+        scope: Scope,
+        asker: &Asker<'_, Published>,
+    ) -> Result<Option<Beyond>, OpError> {
         let aliases = self.aliases()?;
         let Some(ids) = aliases.and_then(|aliases| aliases.ids.as_ref()) else { return Ok(None) };
         let too_many = |what: String| Err(OpError::new(OpErrorKind::AdminLimitExceeded, what));
@@ -159,7 +164,7 @@ impl ReadView {
     }
 
     /// Returns the id of the final target of alias `id`.
-    fn stands_for(&self, id: u64, asker: &Asker<'_, View>) -> Result<Option<u64>, OpError> {
+    fn stands_for(&self, id: u64, asker: &Asker<'_, Published>) -> Result<Option<u64>, OpError> {
         let Some(dn) = self.dn_of(id)? else { return Ok(None) };
         let name = match self.follow(Name::parse(&dn, &self.config.schema)?, asker) {
             Ok(name) => name,

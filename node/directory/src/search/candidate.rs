@@ -1,6 +1,5 @@
 //! Evaluates a filter on one candidate entry, and looks up the entry's DN on demand.
 
-use super::virtuals::{Virtual, Virtuals};
 use crate::access::{Rights, Table};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::groups::{Groups, Member, WithGroups};
@@ -9,6 +8,7 @@ use crate::tree::full_entry::FullEntry;
 use crate::tree::name_cache::Ancestry;
 use crate::tree::records::Records;
 use crate::tree::tables::ROOT_ID;
+use crate::tree::virtuals::{Virtual, Virtuals};
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::entry::Entry;
 use bindery_model::filter::{AttributeTest, EntryValues, ResolvedFilter, Tri};

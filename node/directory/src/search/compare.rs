@@ -1,16 +1,16 @@
 //! Compare (RFC 4511 4.10).
 
 use super::lookup::no_rights;
-use super::virtuals::Virtuals;
 use crate::access::{Asker, Granted, Identity, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::state::view::ReadView;
 use crate::tree::description::{attribute_type, parse_description};
+use crate::tree::records::Published;
 use crate::tree::tables::{self, ID2ENTRY};
+use crate::tree::virtuals::Virtuals;
 use crate::tree::{out_of_line, stored};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::matching::{CertificateId, MatchingRule};
-use bindery_store::View;
 
 impl ReadView {
     /// Compares `value` with the values of `description` in the entry `name`.
@@ -105,7 +105,7 @@ impl ReadView {
         name: &str,
         description: Option<&AttributeDescription>,
         value: &[u8],
-        asker: &Asker<'a, View>,
+        asker: &Asker<'a, Published>,
     ) -> Result<(u64, Granted<'a>), OpError> {
         if let (Ok(id), Some(description)) = (self.locate(name, asker.identity()), description) {
             let rights = asker.on_id(id)?;

@@ -9,12 +9,12 @@ use crate::access::{Asker, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
+use crate::tree::records::Published;
 use crate::tree::stored;
 use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::dn::Dn;
 use bindery_model::filter::ResolvedFilter;
 use bindery_model::matching::MatchingRule;
-use bindery_store::View;
 
 /// The most that one entry can bring along: about 100,000 members with SSSD's attributes.
 const BYTES_MAX: u64 = 48 << 20;
@@ -33,7 +33,7 @@ impl ReadView {
     pub(super) fn dereference(
         &self,
         request: &SearchRequest<'_>,
-        asker: &Asker<'_, View>,
+        asker: &Asker<'_, Published>,
         shown: &Shown<'_>,
         dn: &str,
     ) -> Result<Followed, DirectoryError> {

@@ -105,55 +105,66 @@ impl Picker {
         } else {
             self.exceptions.retain(|id| !self.skipped.contains(id));
         }
-        let mut each = |attribute: StoredAttribute<'_>, all: bool| {
-            let wanted = all || selection.names(attribute.id(), |options| attribute.has_options(options));
-            if !wanted {
-                return Ok(());
+        let (schema, is_plain) = (&*view.config.schema, !types_only && !selection.tests_values());
+        let (users, operationals) = (selection.all_user_attributes(), selection.all_operational_attributes());
+        for (attributes, all) in [(entry.user_attributes(), users), (entry.operational_attributes(), operationals)] {
+            if !all && !selection.has_named() {
+                continue;
             }
-            let mut tests_values = selection.tests_values();
-            let is_shown = match rights.is_detailed(attribute.id()) {
-                true if self.skipped.contains(&attribute.id()) => false,
-                true if types_only => rights.on(&attribute.description()).has(Rights::READ),
-                true => {
-                    let bounds = rights.bounds(attribute.id(), &attribute.description().options);
-                    tests_values |= !bounds.always.has(Rights::READ);
-                    bounds.ever.has(Rights::READ)
+            for attribute in attributes {
+                let is_detailed = rights.is_detailed(attribute.id());
+                let is_picked = (all || selection.names(attribute.id(), |options| attribute.has_options(options)))
+                    && (is_detailed || self.exceptions.contains(&attribute.id()) != sees_rest);
+                let Some(kind) = schema.attribute_by_id(attribute.id()).filter(|_| is_picked) else { continue };
+                if is_plain && !is_detailed && attribute.out_of_line().is_none() && !view.respells(kind) {
+                    attribute.put_ber(kind.name(), &mut self.made);
+                } else {
+                    self.put_shown(view, (id, &attribute, kind), (selection, types_only), rights)?;
                 }
-                false => self.exceptions.contains(&attribute.id()) != sees_rest,
-            };
-            if !is_shown {
-                return Ok(());
             }
-            let Some(attribute_type) = view.config.schema.attribute_by_id(attribute.id()) else { return Ok(()) };
-            let name = attribute_type.name();
-            match attribute.out_of_line() {
-                _ if types_only => attribute.put_ber_type(name, &mut self.made),
-                _ if tests_values => {
-                    let description = attribute.description();
-                    let is_sent = |value: &[u8]| {
-                        rights.on_value(description.id, &description.options, value, view.schema()).has(Rights::READ)
-                            && selection.selects_value(&description, value, view.schema())
-                    };
-                    return put_some(view, id, &attribute, attribute_type, is_sent, &mut self.made);
-                }
-                None => match respelled(view, attribute_type, attribute.values()) {
-                    None => attribute.put_ber(name, &mut self.made),
-                    Some(set) => {
-                        attribute.put_ber_head(name, set.len(), &mut self.made);
-                        self.made.extend_from_slice(&set);
-                    }
-                },
-                Some(size) => return put_large(view, id, &attribute, size, attribute_type, &mut self.made),
-            }
-            Ok(())
-        };
-        let all = selection.all_user_attributes();
-        if all || selection.has_named() {
-            entry.user_attributes().try_for_each(|attribute| each(attribute, all))?;
         }
-        let all = selection.all_operational_attributes();
-        if all || selection.has_named() {
-            entry.operational_attributes().try_for_each(|attribute| each(attribute, all))?;
+        Ok(())
+    }
+
+    /// Appends an attribute of entry `id` that may differ from its stored form.
+    #[inline(never)]
+    fn put_shown(
+        &mut self,
+        view: &ReadView,
+        (id, attribute, kind): (u64, &StoredAttribute<'_>, &AttributeType),
+        (selection, types_only): (&Selection, bool),
+        rights: &Table,
+    ) -> Result<(), DirectoryError> {
+        let mut tests_values = selection.tests_values();
+        let is_shown = match rights.is_detailed(attribute.id()) {
+            true if self.skipped.contains(&attribute.id()) => false,
+            true if types_only => rights.on(&attribute.description()).has(Rights::READ),
+            true => {
+                let bounds = rights.bounds(attribute.id(), &attribute.description().options);
+                tests_values |= !bounds.always.has(Rights::READ);
+                bounds.ever.has(Rights::READ)
+            }
+            false => true,
+        };
+        match attribute.out_of_line() {
+            _ if !is_shown => {}
+            _ if types_only => attribute.put_ber_type(kind.name(), &mut self.made),
+            _ if tests_values => {
+                let description = attribute.description();
+                let is_sent = |value: &[u8]| {
+                    rights.on_value(description.id, &description.options, value, view.schema()).has(Rights::READ)
+                        && selection.selects_value(&description, value, view.schema())
+                };
+                put_some(view, id, attribute, kind, is_sent, &mut self.made)?;
+            }
+            None => match respelled(view, kind, attribute.values()) {
+                None => attribute.put_ber(kind.name(), &mut self.made),
+                Some(set) => {
+                    attribute.put_ber_head(kind.name(), set.len(), &mut self.made);
+                    self.made.extend_from_slice(&set);
+                }
+            },
+            Some(size) => put_large(view, id, attribute, size, kind, &mut self.made)?,
         }
         Ok(())
     }

@@ -3,24 +3,23 @@
 use super::plan::{self, Node, Planner};
 use super::request::PlanMemo;
 use super::strategy::{self, Pages, Walk};
-use super::virtuals::Virtuals;
 use crate::access::{Asker, Rights};
 use crate::error::DirectoryError;
 use crate::groups::{Groups, MemberUrl};
 use crate::index::idset::{IdSet, Union};
 use crate::state::view::ReadView;
+use crate::tree::records::Published;
 use crate::tree::tables::{self, PARENT, ROOT_ID};
 use bindery_model::filter::{Assertion, AttributeTest};
 use bindery_model::matching::MatchingRule;
-use bindery_store::View;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) struct GroupPlanner<'a> {
     pub(super) view: &'a ReadView,
-    pub(super) asker: &'a Asker<'a, View>,
-    pub(super) groups: &'a Groups<'a, View>,
+    pub(super) asker: &'a Asker<'a, Published>,
+    pub(super) groups: &'a Groups<'a, Published>,
 }
 
 impl GroupPlanner<'_> {
@@ -88,7 +87,7 @@ impl GroupPlanner<'_> {
         let base = self.groups.find(&url.base.key())?.or(url.base.is_root().then_some(ROOT_ID));
         let Some(base) = base else { return Ok(Some(IdSet::Empty)) };
         let (view, config) = (&self.view.store, &self.view.config);
-        let computed = Virtuals::of(&config.schema);
+        let computed = config.virtuals;
         let planner = Planner {
             view,
             schema: &config.schema,

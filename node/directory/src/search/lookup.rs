@@ -2,16 +2,18 @@
 
 use crate::access::{self, Asker, Granted, Identity, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
+use crate::index::{Index, posting};
 use crate::password_policy::{Account, DISABLED};
 use crate::settings::Settings;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
 use crate::tree::name_cache::Ancestry;
+use crate::tree::records::Published;
 use crate::tree::tables::{self, ID2ENTRY};
+use bindery_model::dn::NormDn;
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::schema::AttrId;
-use bindery_store::View;
 use std::sync::Arc;
 
 /// The credentials that a bind is checked against. Verifying a password costs much time and
@@ -25,6 +27,13 @@ pub struct BindTarget {
     /// Set if a password policy governs the entry, logins are recorded, or the account is
     /// disabled.
     pub account: Option<Account>,
+}
+
+/// The buffers of a [`BindTarget`] that is no longer needed.
+#[derive(Debug, Default)]
+pub struct BindBuffers {
+    pub dn: String,
+    pub passwords: Vec<Vec<u8>>,
 }
 
 impl ReadView {
@@ -44,7 +53,7 @@ impl ReadView {
 
     /// Returns the id of the entry `name` and the rights of `asker` on it. A hidden entry is
     /// reported as missing.
-    pub(crate) fn known<'a>(&self, name: &str, asker: &Asker<'a, View>) -> Result<(u64, Granted<'a>), OpError> {
+    pub(crate) fn known<'a>(&self, name: &str, asker: &Asker<'a, Published>) -> Result<(u64, Granted<'a>), OpError> {
         let id = self.locate(name, asker.identity())?;
         let rights = asker.on_id(id)?;
         if !rights.discloses_entry() {
@@ -76,7 +85,7 @@ impl ReadView {
         &self,
         name: &Name,
         nearest: Option<u64>,
-        asker: &Asker<'_, View>,
+        asker: &Asker<'_, Published>,
     ) -> Result<OpError, DirectoryError> {
         let mut matched = None;
         let ancestry = nearest.map(|id| self.ancestry(id)).transpose()?.flatten();
@@ -91,7 +100,14 @@ impl ReadView {
 
     /// Returns whether `attribute` has a non-empty index.
     pub fn has_indexed_values(&self, attribute: AttrId) -> bool {
-        self.config.indexes.find(attribute).is_some_and(|index| self.store.records(index.tree) > 0)
+        let has_values = |index: &Index| {
+            let (tree, pending) = (index.tree, self.store.backlog.of(index.tree));
+            let has_ids = |key| posting::count(&self.store, tree, key).is_ok_and(|count| count > 0);
+            let changed = pending.keys(&[], |_| false);
+            // A list of one id has one record, so the backlog has rarely emptied a longer tree.
+            self.store.records(tree) > changed.len() as u64 || changed.into_iter().any(has_ids)
+        };
+        self.config.indexes.find(attribute).is_some_and(has_values)
     }
 
     /// Returns the ancestry of entry `id`. The result is cached, so use this only for parents.
@@ -123,32 +139,54 @@ impl ReadView {
     /// # Errors
     /// Returns `InvalidDnSyntax` or a store error.
     pub fn bind_target(&self, name: &str) -> Result<Option<BindTarget>, OpError> {
-        let name = Name::parse(name, &self.config.schema)?;
-        if self.config.settings.is_admin(&name.norm) {
-            let password = self.config.settings.admin_password();
-            let passwords = if password.is_empty() { Vec::new() } else { vec![password.to_vec()] };
+        self.bind_target_reusing(name, BindBuffers::default())
+    }
+
+    /// Works like [`ReadView::bind_target`], and reuses the buffers of an earlier target.
+    ///
+    /// # Errors
+    /// Returns `InvalidDnSyntax` or a store error.
+    pub fn bind_target_reusing(&self, name: &str, spare: BindBuffers) -> Result<Option<BindTarget>, OpError> {
+        Name::with(name, &self.config.schema, |name| Ok(self.named_target(&name?.norm, spare)?))
+    }
+
+    fn named_target(&self, name: &NormDn, spare: BindBuffers) -> Result<Option<BindTarget>, DirectoryError> {
+        let (settings, schema) = (&self.config.settings, &self.config.schema);
+        let BindBuffers { mut dn, mut passwords } = spare;
+        let mut buffer = passwords.drain(..).next();
+        let mut keep = |value: &[u8]| {
+            let mut copy = buffer.take().unwrap_or_default();
+            value.clone_into(&mut copy);
+            passwords.push(copy);
+        };
+        if settings.is_admin(name) {
+            Some(settings.admin_password()).filter(|password| !password.is_empty()).into_iter().for_each(keep);
             return Ok(Some(BindTarget { identity: Identity::Admin, passwords, account: None }));
         }
-        let resolved = dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm)?;
-        let Resolved::Found { id } = resolved else { return Ok(None) };
-        let Some(dn) = self.dn_of(id)? else { return Ok(None) };
-        let remembers = self.config.settings.password_policy().is_some()
-            || self.config.settings.in_force().note_success_s.is_some();
-        let (mut passwords, mut has_account) = (Vec::new(), remembers);
-        if let Some(attribute) = self.config.schema.attribute_id(b"userPassword")
-            && let rights = self.asker(&Identity::Anonymous).on_named(id, &name.norm)?
-            && rights.bounds(attribute, &[]).ever.has(Rights::AUTH)
-        {
-            let telling = [b"pwdPolicySubentry", DISABLED.as_bytes()].map(|name| self.config.schema.attribute_id(name));
-            let values = self.with_entry(id, |entry| {
+        let Resolved::Found { id } = dit::resolve(&self.store, settings.naming_contexts(), name)? else {
+            return Ok(None);
+        };
+        let rights = self.asker(&Identity::Anonymous).on_named(id, name)?;
+        let password =
+            schema.attribute_id(b"userPassword").filter(|own| rights.bounds(*own, &[]).ever.has(Rights::AUTH));
+        let mut has_account = settings.password_policy().is_some() || settings.in_force().note_success_s.is_some();
+        let telling = [b"pwdPolicySubentry", DISABLED.as_bytes()].map(|name| schema.attribute_id(name));
+        let parent = self.with_entry(id, |entry| {
+            entry.rdn().clone_into(&mut dn);
+            if let Some(password) = password {
                 has_account |= entry.operational_attributes().any(|own| telling.contains(&Some(own.id())));
-                let values = entry.attribute(attribute).flat_map(|own| own.values().map(move |value| (own, value)));
-                let usable = values.filter(|(own, value)| {
-                    rights.on_value(attribute, &own.description().options, value, self.schema()).has(Rights::AUTH)
-                });
-                usable.map(|(_, value)| value.to_vec()).collect::<Vec<_>>()
-            });
-            passwords = values?.unwrap_or_default();
+                for own in entry.attribute(password) {
+                    let options = own.description().options;
+                    let is_usable =
+                        |value: &&[u8]| rights.on_value(password, &options, value, schema).has(Rights::AUTH);
+                    own.values().filter(is_usable).for_each(&mut keep);
+                }
+            }
+            entry.parent()
+        })?;
+        let Some(parent) = parent else { return Ok(None) };
+        if let Some(above) = self.ancestry(parent)? {
+            dn.extend([",", &above.dn]);
         }
         let account = if has_account { self.account(id)? } else { None };
         Ok(Some(BindTarget { identity: Identity::User { dn, id }, passwords, account }))

@@ -6,7 +6,7 @@
 //! `selection`. The other modules are:
 //!
 //! * `special`, `alias` and `referral`, for entries that change the course of a search.
-//! * `root_dse` and `virtuals`, for entries and attributes that are not stored.
+//! * `root_dse`, for entries that are not stored.
 //! * `spelling`, which gives DNs and object classes one form in answers.
 //! * `lookup`, `compare`, `account` and `assertion`, which read single entries.
 //! * `limits`, `explain_access` and `exposure`, which query the limit and access rules.
@@ -48,5 +48,4 @@ pub(crate) mod sort;
 mod special;
 mod spelling;
 pub(crate) mod strategy;
-pub(crate) mod virtuals;
 pub(crate) mod walk;

@@ -8,22 +8,22 @@ use super::plan::{self, Explanation, NamedEntry, Node, Planner};
 use super::request::PlanMemo;
 use super::request::SearchRequest;
 use super::strategy::{self, Candidates, Pages, Walk};
-use super::virtuals::{Virtual, Virtuals};
 use crate::access::{self, Asker, Identity, Rights};
 use crate::error::{DirectoryError, OpError};
 use crate::index::idset::IdSet;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
+use crate::tree::records::Published;
 use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
+use crate::tree::virtuals::Virtual;
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Assertion, AttributeTest};
 use bindery_model::filter::{Filter, ResolvedFilter, Tri};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::AttrId;
-use bindery_store::View;
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -80,10 +80,10 @@ impl ReadView {
         &self,
         filter: &Filter,
         resolved: &ResolvedFilter,
-        asker: &Asker<'_, View>,
+        asker: &Asker<'_, Published>,
         memo: Option<&PlanMemo>,
     ) -> Result<Node, DirectoryError> {
-        let computed = Virtuals::of(&self.config.schema);
+        let computed = self.config.virtuals;
         let entry_dn = computed.id(Virtual::EntryDn);
         let mut known = Vec::new();
         if let Some(id) = entry_dn.filter(|id| resolved.mentions(*id)) {
@@ -130,7 +130,7 @@ impl ReadView {
     pub(super) fn planned_candidates(
         &self,
         request: &SearchRequest<'_>,
-        (filter, asker): (&ResolvedFilter, &Asker<'_, View>),
+        (filter, asker): (&ResolvedFilter, &Asker<'_, Published>),
         (base, single_suffix): (u64, bool),
         beyond: Option<&Beyond>,
     ) -> Result<Candidates, DirectoryError> {
@@ -192,9 +192,17 @@ impl ReadView {
         }
     }
 
-    pub(super) fn base(&self, request: &SearchRequest<'_>, asker: &Asker<'_, View>) -> Result<Base, OpError> {
-        let name = Name::parse(request.base, &self.config.schema);
-        if let Ok(name) = &name
+    pub(super) fn base(&self, request: &SearchRequest<'_>, asker: &Asker<'_, Published>) -> Result<Base, OpError> {
+        Name::with(request.base, &self.config.schema, |name| self.named_base(name, request, asker))
+    }
+
+    fn named_base(
+        &self,
+        name: Result<&Name, OpError>,
+        request: &SearchRequest<'_>,
+        asker: &Asker<'_, Published>,
+    ) -> Result<Base, OpError> {
+        if let Ok(name) = name
             && self.is_subschema(name)?
         {
             return Ok(Base::Subschema);
@@ -202,7 +210,9 @@ impl ReadView {
         if !asker.may_anywhere(Rights::ALL) {
             return Err(no_rights(&self.config.settings, asker.identity()));
         }
-        let name = if request.aliases.base { self.follow(name?, asker)? } else { name? };
+        let (name, follows) = (name?, request.aliases.base && self.aliases()?.is_some());
+        let followed = follows.then(|| self.follow(name.clone(), asker)).transpose()?;
+        let name = followed.as_ref().unwrap_or(name);
         match dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm)? {
             Resolved::Root => Ok(Base::Root),
             Resolved::Found { id } => {
@@ -211,7 +221,7 @@ impl ReadView {
                 }
                 let rights = asker.on_named(id, &name.norm)?.entry;
                 if rights == Rights::NONE {
-                    return Err(self.missing(&name, Some(id), asker)?);
+                    return Err(self.missing(name, Some(id), asker)?);
                 }
                 // slapd.access(5), "Operation requirements".
                 if !rights.has(Rights::SEARCH) {
@@ -226,7 +236,7 @@ impl ReadView {
                 {
                     return Ok(Base::Referral(uris));
                 }
-                Err(self.missing(&name, nearest, asker)?)
+                Err(self.missing(name, nearest, asker)?)
             }
         }
     }
@@ -236,7 +246,7 @@ impl ReadView {
         id: u64,
         below: &[Rdn],
         request: &SearchRequest<'_>,
-        asker: &Asker<'_, View>,
+        asker: &Asker<'_, Published>,
     ) -> Result<Option<Vec<Vec<u8>>>, DirectoryError> {
         if request.manage_dsa_it { Ok(None) } else { self.referral_of(id, below, Some(request.scope), asker) }
     }

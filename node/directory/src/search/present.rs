@@ -6,20 +6,20 @@ use super::group_plan::GroupPlanner;
 use super::order::Order;
 use super::request::{Matcher, SearchRequest};
 use super::selection::Selection;
-use super::virtuals::Virtuals;
 use crate::access::{Asker, Rights, Table};
 use crate::error::DirectoryError;
 use crate::groups::{Groups, Member};
 use crate::index::idset::IdSet;
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
+use crate::tree::records::Published;
 use crate::tree::stored;
 use crate::tree::tables::ROOT_ID;
+use crate::tree::virtuals::Virtuals;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{EntryValues, ResolvedFilter, Tri, WideFilter};
 use bindery_model::schema::AttrId;
-use bindery_store::View;
 use std::cell::OnceCell;
 use std::sync::OnceLock;
 
@@ -41,13 +41,13 @@ pub(super) struct Shown<'a> {
 /// Evaluates the filter of one request and encodes the attributes that it selects.
 pub(super) struct Presenter<'a> {
     view: &'a ReadView,
-    pub(super) asker: &'a Asker<'a, View>,
+    pub(super) asker: &'a Asker<'a, Published>,
     request: &'a SearchRequest<'a>,
     pub(super) filter: &'a ResolvedFilter,
     wide: &'a OnceLock<Option<WideFilter>>,
-    selection: Selection,
+    pub(super) selection: Selection,
     virtuals: OnceCell<Virtuals>,
-    groups: Option<Groups<'a, View>>,
+    groups: Option<Groups<'a, Published>>,
     pub(super) tests_groups: bool,
     inherits: bool,
 }
@@ -55,7 +55,7 @@ pub(super) struct Presenter<'a> {
 impl<'a> Presenter<'a> {
     pub(super) fn new(
         view: &'a ReadView,
-        asker: &'a Asker<'a, View>,
+        asker: &'a Asker<'a, Published>,
         request: &'a SearchRequest<'a>,
         matcher: &'a Matcher,
         selection: Selection,
@@ -113,7 +113,7 @@ impl<'a> Presenter<'a> {
         &'s self,
         shown: &Shown<'s>,
         dn: N,
-    ) -> Result<Candidate<'s, View, N>, DirectoryError> {
+    ) -> Result<Candidate<'s, Published, N>, DirectoryError> {
         let mut inherited = self.inherits.then(|| self.view.inherited(&dn()?, shown.entry)).transpose()?;
         if let Some(inherited) = &mut inherited {
             shown.rights.restrict(inherited, Rights::SEARCH, self.view.schema());
@@ -202,7 +202,7 @@ impl<'a> Presenter<'a> {
         Ok(None)
     }
 
-    fn values<'s>(&'s self, shown: &Shown<'s>) -> FullEntry<'s, View> {
+    fn values<'s>(&'s self, shown: &Shown<'s>) -> FullEntry<'s, Published> {
         FullEntry::new(&self.view.store, &self.view.config.schema, shown.id, shown.entry)
     }
 
@@ -232,7 +232,7 @@ impl<'a> Presenter<'a> {
     /// Merges the dynamic members of `group` with any that it lists.
     fn add_members(
         &self,
-        groups: &Groups<'_, View>,
+        groups: &Groups<'_, Published>,
         group: u64,
         dynamic: &IdSet,
         computed: &mut Entry,

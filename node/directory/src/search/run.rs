@@ -29,7 +29,7 @@ use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
 use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::entry_codec::StoredEntry;
-use bindery_model::filter::Tri;
+use bindery_model::filter::{Assertion, ResolvedFilter, Tri};
 use std::cell::{Cell, OnceCell};
 use std::sync::Arc;
 
@@ -67,7 +67,8 @@ impl ReadView {
         sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
     ) -> Result<SearchSummary, OpError> {
         let schema = &self.config.schema;
-        let selection = Selection::parse(request.selection.iter().copied(), schema);
+        let mut buffers = Buffers::take();
+        let selection = std::mem::take(&mut buffers.selection).reparse(request.selection.iter().copied(), schema);
         let selection = selection.matching(request.extras.matched_values, schema);
         let asker = self.asker(identity);
         let (base, single_suffix) = match self.base(request, &asker)? {
@@ -87,7 +88,8 @@ impl ReadView {
             return Ok(SearchOutcome::Done.into());
         }
         let (kept, resolved) = (request.memo.and_then(|memo| memo.matcher(request.filter, schema)), OnceCell::new());
-        let resolve = || Matcher::new(request.filter.resolve_request(schema));
+        let spare = buffers.filter.take().unwrap_or(ResolvedFilter::Undefined);
+        let resolve = || Matcher::new(request.filter.resolve_reusing(schema, spare));
         let matcher = kept.as_deref().unwrap_or_else(|| resolved.get_or_init(resolve));
         let is_everything = request.scope == Scope::Subtree && single_suffix;
         let goes_beyond = request.aliases.below && request.scope != Scope::Base && !is_everything;
@@ -120,7 +122,7 @@ impl ReadView {
             aliases: if request.aliases.below { self.aliases()?.filter(|found| found.ids.is_some()) } else { None },
             subentries: self.subentries()?,
             ancestry: None,
-            buffers: Buffers::take(),
+            buffers,
             looked_at: 0,
             entry_bytes: 0,
             looks: 0,
@@ -130,7 +132,8 @@ impl ReadView {
         };
         let end = run.walk(&candidates.walk, listed, check, sink);
         let (candidates, refusal) = (run.looked_at, run.refusal);
-        run.buffers.give_back();
+        let (selection, buffers) = (run.presenter.selection, run.buffers);
+        buffers.give_back(selection, resolved.into_inner());
         refusal.map_or(Ok(()), Err)?;
         Ok(SearchSummary { outcome: end?, candidates })
     }
@@ -159,6 +162,9 @@ struct Buffers {
     /// Its sort key.
     key: Vec<u8>,
     picker: Picker,
+    /// The last request's selection and filter. The next one is usually alike.
+    selection: Selection,
+    filter: Option<ResolvedFilter>,
 }
 
 /// The total buffer capacity that a thread may keep, enough for almost any entry.
@@ -174,8 +180,13 @@ impl Buffers {
         BUFFERS.take().unwrap_or_default()
     }
 
-    fn give_back(self) {
-        if self.entry.capacity() + self.dn.capacity() + self.picker.capacity() <= KEPT_BYTES {
+    fn give_back(mut self, selection: Selection, matcher: Option<Matcher>) {
+        self.filter = matcher.map(|matcher| matcher.filter).filter(|filter| match filter {
+            ResolvedFilter::Item { assertion: Assertion::Equality { key, .. }, .. } => key.capacity() <= KEPT_BYTES,
+            other => matches!(other, ResolvedFilter::Item { assertion: Assertion::Present, .. }),
+        });
+        if selection.is_small() && self.entry.capacity() + self.dn.capacity() + self.picker.capacity() <= KEPT_BYTES {
+            self.selection = selection;
             BUFFERS.set(Some(self));
         }
     }

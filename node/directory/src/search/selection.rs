@@ -37,7 +37,14 @@ impl Selection {
     /// Parses the attribute list of a request. Unknown names and `1.1` select nothing, and do not
     /// affect the other names.
     pub fn parse<'a>(names: impl IntoIterator<Item = &'a [u8]>, schema: &Schema) -> Selection {
-        let mut selection = Selection::default();
+        Selection::default().reparse(names, schema)
+    }
+
+    /// Works like [`Selection::parse`], and reuses this selection's buffer.
+    #[must_use]
+    pub(super) fn reparse<'a>(mut self, names: impl IntoIterator<Item = &'a [u8]>, schema: &Schema) -> Selection {
+        self.named.clear();
+        let mut selection = Selection { named: self.named, ..Selection::default() };
         let mut empty = true;
         for name in names {
             empty = false;
@@ -57,13 +64,11 @@ impl Selection {
                 }
             }
         }
-        if empty {
-            return Selection::all_user();
-        }
+        selection.user |= empty;
         // Operational attributes stay listed, because `+` does not always select computed ones.
         let user = selection.user;
         selection.named.retain(|named| !user || is_operational(named.id, schema));
-        selection.named.sort();
+        selection.named.sort_unstable();
         selection.named.dedup();
         selection
     }
@@ -100,6 +105,11 @@ impl Selection {
                 self.add(&AttributeDescription::plain(*id), schema);
             }
         }
+    }
+
+    /// Returns whether the selection is small enough to be kept for [`Self::reparse`].
+    pub(super) fn is_small(&self) -> bool {
+        self.named.capacity() <= 256 && self.matched.is_none() && self.named.iter().all(|own| own.options.is_empty())
     }
 
     /// Returns whether nothing is selected.

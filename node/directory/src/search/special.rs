@@ -2,7 +2,7 @@
 
 use crate::error::DirectoryError;
 use crate::index::posting;
-use crate::index::record::{Kind, record_key};
+use crate::index::record::{Kind, inline_key};
 use crate::index::types::IndexTypes;
 use crate::state::special::{Once, Special};
 use crate::state::view::ReadView;
@@ -42,7 +42,7 @@ impl ReadView {
         let ids = match self.config.indexes.ready(object_class, IndexTypes::EQUALITY) {
             None => None,
             Some(tree) => {
-                let key = record_key(Kind::Equality, class.oid.as_bytes());
+                let key = inline_key(Kind::Equality, class.oid.as_bytes());
                 let ids = posting::read(&self.store, tree, &key, 0)?;
                 if ids.is_empty() {
                     return Ok(None);

@@ -22,6 +22,7 @@ impl ReadView {
     }
 
     /// Returns whether [`Self::respelled`] can change values of this attribute.
+    #[inline]
     pub(super) fn respells(&self, attribute: &AttributeType) -> bool {
         attribute.syntax.is_dn_valued() || Some(attribute.id) == self.config.schema.object_class_attribute()
     }

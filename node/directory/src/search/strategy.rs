@@ -4,9 +4,9 @@ use super::plan::Node;
 use crate::error::DirectoryError;
 use crate::index::idset::IdSet;
 use crate::tree::dit;
+use crate::tree::records::Published;
 use crate::tree::scope::{SUBTREE_LISTED, Scope, children_of, descendants};
 use crate::tree::tables::ROOT_ID;
-use bindery_store::View;
 
 /// The maximum number of children that a one-level search lists in memory, at 8 bytes each.
 const CHILDREN_LISTED: u64 = 131_072;
@@ -49,7 +49,7 @@ pub(crate) struct Pages {
 /// Chooses between listing the scope and reading the indexes. `single_suffix` means that the base
 /// is the only suffix, so that its subtree is the whole directory.
 pub(crate) fn candidates(
-    view: &View,
+    view: &Published,
     base: u64,
     scope: Scope,
     single_suffix: bool,
@@ -60,8 +60,9 @@ pub(crate) fn candidates(
     if *plan == Node::Nothing {
         return Ok(Candidates { walk: Walk::Ids(IdSet::Empty), exact: true, in_scope: true });
     }
+    let is_any = matches!(plan, Node::All { exact: true });
     let listed = match scope {
-        Scope::Base => Some(vec![base]),
+        Scope::Base => return Ok(Candidates { walk: Walk::Ids(IdSet::One(base)), exact: is_any, in_scope: true }),
         Scope::OneLevel => {
             let children = dit::children(view, base)?;
             // Every page rebuilds the list, so a paged search has a lower limit.
@@ -83,8 +84,7 @@ pub(crate) fn candidates(
     if let Some(mut ids) = listed {
         ids.sort_unstable();
         ids.dedup();
-        let exact = matches!(plan, Node::All { exact: true });
-        return Ok(Candidates { walk: Walk::Ids(IdSet::from_sorted(ids)), exact, in_scope: true });
+        return Ok(Candidates { walk: Walk::Ids(IdSet::from_sorted(ids)), exact: is_any, in_scope: true });
     }
     let everything = scope == Scope::Subtree && (base == ROOT_ID || single_suffix);
     let found = plan.candidates(view, pages.from)?;

@@ -8,6 +8,7 @@ use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, Mapping, P
 use crate::groups::{GroupRules, GroupSource, Link, Repair};
 use crate::index::Indexes;
 use crate::tree::records::Records;
+use crate::tree::virtuals::Virtuals;
 use bindery_model::schema::{AttrId, Schema};
 use std::sync::{Arc, OnceLock};
 
@@ -36,6 +37,7 @@ pub(crate) struct Configuration {
     pub(crate) id_ranges: Arc<[IdRange]>,
     /// The attributes whose values the history leaves out.
     pub(crate) secrets: Arc<[AttrId]>,
+    pub(crate) virtuals: Virtuals,
     pub(crate) feature_level: u32,
     /// Compiled on first use, since most directories have no SASL clients.
     mapping: Arc<OnceLock<Mapping>>,
@@ -94,6 +96,7 @@ impl Configuration {
                 .flat_map(|word| IdRange::parse(word, &schema))
                 .collect(),
             secrets: passwords.flat_map(|own| schema.subtypes(own.id)).copied().collect(),
+            virtuals: Virtuals::of(&schema),
             mapping: Arc::default(),
             feature_level,
             schema,

@@ -95,7 +95,11 @@ impl ReadView {
 
     /// Returns the digest of each tree. Replicas that have applied the same log up to the same
     /// index have the same digests.
+    ///
+    /// # Panics
+    /// The view must come from `Directory::settled`.
     pub fn digest(&self) -> Vec<TreeDigest> {
+        assert!(self.store.backlog.is_empty(), "only a settled version has comparable trees");
         self.store.tree_digests()
     }
 

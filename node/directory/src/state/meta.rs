@@ -22,7 +22,7 @@ pub(crate) fn membership_at(
     records: &impl Records,
     index: u64,
 ) -> Result<Option<(LogPosition, Bytes)>, DirectoryError> {
-    let mut cursor = records.records(META);
+    let mut cursor = records.scan(META);
     let after = match index.checked_add(1) {
         Some(next) => tables::membership_key(next),
         // Sorts after every membership key.
@@ -47,7 +47,7 @@ pub(crate) fn load_configuration(records: &impl Records, feature_level: u32) -> 
 /// Reads the schema. Before bootstrap, returns the shipped schema.
 fn load_schema(records: &impl Records) -> Result<Schema, DirectoryError> {
     let mut definitions = Vec::new();
-    let mut cursor = records.records(META);
+    let mut cursor = records.scan(META);
     let mut found = cursor.seek(tables::schema_prefix())?;
     while found && cursor.key().starts_with(tables::schema_prefix()) {
         let definition = SchemaDefinition::decode(cursor.value())
@@ -140,7 +140,7 @@ fn load_indexes(records: &impl Records) -> Result<Indexes, DirectoryError> {
     let bad = || DirectoryError::inconsistent("index definition");
     let types = |bits: u32| u8::try_from(bits).ok().and_then(IndexTypes::from_bits).ok_or_else(bad);
     let mut list = Vec::new();
-    let mut cursor = records.records(META);
+    let mut cursor = records.scan(META);
     let mut found = cursor.seek(tables::index_prefix())?;
     while found && cursor.key().starts_with(tables::index_prefix()) {
         let tree = tables::parse_u32(&cursor.key()[tables::index_prefix().len()..]).ok_or_else(bad)?;

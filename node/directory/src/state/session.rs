@@ -125,7 +125,7 @@ impl Sessions {
     pub(crate) fn load(records: &impl Records) -> Result<Sessions, DirectoryError> {
         let bad = |_| DirectoryError::inconsistent("session");
         let mut sessions = Sessions::default();
-        let mut cursor = records.records(META);
+        let mut cursor = records.scan(META);
         let mut found = cursor.seek(tables::session_prefix())?;
         while found && cursor.key().starts_with(tables::session_prefix()) {
             let id = tables::parse_u64(&cursor.key()[tables::session_prefix().len()..]);

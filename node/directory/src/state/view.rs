@@ -9,15 +9,23 @@ use crate::index::definition::Indexes;
 use crate::settings::Configuration;
 use crate::settings::Settings;
 use crate::tree::name_cache::NameCache;
+use crate::tree::records::Published;
 use bindery_model::schema::{AttrId, Schema};
-use bindery_store::View;
 use std::sync::Arc;
 
 /// An immutable version of the directory, with the matching schema, settings and indexes. It is
 /// cheap to clone. While it is held, the store cannot reuse the disk blocks of this version.
 #[derive(Clone)]
 pub struct ReadView {
-    pub(crate) store: View,
+    content: Arc<Content>,
+    /// The connection of the client that reads through this view.
+    pub(crate) peer: Option<Arc<Peer>>,
+}
+
+/// What all views of a version share. One reference count for all of it keeps the cores from
+/// contending for several.
+pub struct Content {
+    pub(crate) store: Published,
     pub(crate) config: Arc<Configuration>,
     /// The cache of parent DNs, which all versions share.
     pub(crate) names: Arc<NameCache>,
@@ -26,7 +34,7 @@ pub struct ReadView {
     /// Time of the last schema change, or 0 before bootstrap.
     pub(crate) schema_time_us: u64,
     /// Filled by the first searches that need it.
-    pub(crate) specials: Arc<Specials>,
+    pub(crate) specials: Specials,
     /// Index of the last log entry in this version, 0 before the first.
     pub(crate) applied_index: u64,
     /// The time of the last command.
@@ -34,26 +42,32 @@ pub struct ReadView {
     pub(crate) feature_level: u32,
     pub(crate) history: Option<History>,
     pub(crate) repairs: Arc<Vec<Repair>>,
-    /// The connection of the client that reads through this view.
-    pub(crate) peer: Option<Arc<Peer>>,
+}
+
+impl std::ops::Deref for ReadView {
+    type Target = Content;
+
+    fn deref(&self) -> &Content {
+        &self.content
+    }
 }
 
 impl ReadView {
-    pub(crate) fn new(store: View, config: Arc<Configuration>, names: Arc<NameCache>, state: &State) -> ReadView {
-        ReadView {
+    pub(crate) fn new(store: Published, config: Arc<Configuration>, names: Arc<NameCache>, state: &State) -> ReadView {
+        let content = Content {
             store,
             config,
             names,
             naming_generation: state.renames,
             schema_time_us: state.schema_time_us,
-            specials: Arc::default(),
-            peer: None,
+            specials: Specials::default(),
             time_us: state.time_us,
             feature_level: state.feature_level,
             history: state.history,
             repairs: state.repairs.clone(),
             applied_index: state.applied.map_or(0, |position| position.index),
-        }
+        };
+        ReadView { content: Arc::new(content), peer: None }
     }
 
     /// Returns whether the access rules have conditions on the connection.
@@ -74,7 +88,7 @@ impl ReadView {
     }
 
     /// Returns the underlying view of the store.
-    pub fn store(&self) -> &View {
+    pub fn store(&self) -> &Published {
         &self.store
     }
 
@@ -92,12 +106,12 @@ impl ReadView {
     }
 
     /// Returns the access rules of this version as they apply to `identity`.
-    pub(crate) fn asker<'a>(&'a self, identity: &'a Identity) -> Asker<'a, View> {
+    pub(crate) fn asker<'a>(&'a self, identity: &'a Identity) -> Asker<'a, Published> {
         self.config.asker(&self.store, &self.repairs, identity, self.peer.as_deref())
     }
 
     /// Returns the groups as `asker` sees them, or `None` if `memberOf` is turned off.
-    pub(crate) fn groups<'a>(&'a self, asker: &'a Asker<'a, View>) -> Option<Groups<'a, View>> {
+    pub(crate) fn groups<'a>(&'a self, asker: &'a Asker<'a, Published>) -> Option<Groups<'a, Published>> {
         Some(Groups::new(self.config.group_source(&self.store, &self.repairs)?, &self.specials.groups, Some(asker)))
     }
 

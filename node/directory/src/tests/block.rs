@@ -43,7 +43,7 @@ fn a_parent_may_be_in_the_same_block() {
 #[test]
 fn t43_a_block_is_all_or_nothing_and_names_its_bad_entry() {
     let mut node = Node::new();
-    let before = dump(&node.view());
+    let before = dump(&node.settled());
     let cases: &[(&[Given], OpErrorKind, u32)] = &[
         (&[("ou=a,dc=example,dc=com", OU), ("ou=A,dc=example,dc=com", OU)], OpErrorKind::EntryAlreadyExists, 1),
         (&[("ou=a,dc=example,dc=com", OU), ("ou=x,ou=y,dc=example,dc=com", OU)], OpErrorKind::NoSuchObject, 1),
@@ -58,7 +58,7 @@ fn t43_a_block_is_all_or_nothing_and_names_its_bad_entry() {
     for (entries, kind, at) in cases {
         assert_eq!(refused(node.block(ExistingMode::Error, entries)), (*kind, Some(*at)));
     }
-    let after = dump(&node.view());
+    let after = dump(&node.settled());
     let differs: Vec<_> =
         before.iter().filter(|(key, value)| after.get(*key) != Some(value)).map(|(key, _)| key).collect();
     assert!(differs.iter().all(|(tree, _)| *tree == tables::META.0), "{differs:?}");

@@ -245,7 +245,7 @@ fn a_bulk_load_and_a_block_load_produce_the_same_entries() {
         node.delete("cn=all,ou=groups,dc=example,dc=com").unwrap();
         node.check();
         let Node { directory, folder, .. } = node;
-        let before = dump(&directory.view());
+        let before = dump(&directory.settled().unwrap());
         directory.checkpoint().unwrap();
         drop(directory);
         assert_eq!(dump(&open(folder.path()).view()), before);
@@ -267,8 +267,8 @@ fn two_nodes_that_load_one_bundle_are_equal() {
     for directory in [&node.directory, &other.directory] {
         assert_eq!(directory.apply(&log).unwrap().len(), 1);
     }
-    assert_eq!(dump(&node.view()), dump(&other.view()));
-    assert_eq!(node.view().digest(), other.view().digest());
+    assert_eq!(dump(&node.settled()), dump(&other.settled()));
+    assert_eq!(node.settled().digest(), other.settled().digest());
 }
 
 #[test]
@@ -419,7 +419,7 @@ fn a_staged_load_survives_a_restart_and_a_node_without_it_stops_at_the_commit() 
         writer.chunk(&chunk).unwrap();
     }
     writer.finish().unwrap();
-    assert_eq!(dump(&other.view()), dump(&node.view()));
+    assert_eq!(dump(&other.settled()), dump(&node.settled()));
 }
 
 #[test]
@@ -434,7 +434,7 @@ fn log_replay_completes_a_commit_after_a_crash_at_any_point() {
     let made = make(&mut source, &people(60), 1);
     made.receive(&source.directory).unwrap();
     source.run(made.commit()).unwrap();
-    let expected = dump(&source.view());
+    let expected = dump(&source.settled());
     let (before, commit) = source.log.split_at(source.log.len() - 1);
     let (mut switched, mut waited) = (0, 0);
     for budget in 1.. {
@@ -456,7 +456,7 @@ fn log_replay_completes_a_commit_after_a_crash_at_any_point() {
             assert_eq!(directory.apply(commit).unwrap().len(), 1, "killed after {budget} operations");
             waited += 1;
         }
-        assert_eq!(dump(&directory.view()), expected);
+        assert_eq!(dump(&directory.settled().unwrap()), expected);
         assert!(!folder.path().join("store.loading").exists());
         if result.is_ok() {
             break;

@@ -22,7 +22,7 @@ fn sample() -> Node {
 /// Corrupts the sample directory with `harm`, and returns the problems that the check finds.
 fn after(harm: impl FnOnce(&Node, &mut WriteTxn)) -> Vec<String> {
     let node = sample();
-    let (store, view) = node.directory.store_and_view();
+    let (store, view) = node.directory.store_and_view().unwrap();
     let mut txn = store.begin();
     harm(&node, &mut txn);
     txn.commit(&view.store().label()).unwrap();

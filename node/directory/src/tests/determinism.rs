@@ -61,8 +61,8 @@ fn history() -> Node {
 #[test]
 fn batch_size_does_not_affect_the_result() {
     let node = history();
-    let expected = dump(&node.view());
-    let (digest, noted) = (node.view().digest(), node.view().recorded_digests().unwrap());
+    let expected = dump(&node.settled());
+    let (digest, noted) = (node.settled().digest(), node.view().recorded_digests().unwrap());
     assert_eq!(noted.len(), 3);
     for size in [1, 2, 7, 50, node.log.len()] {
         let folder = tempfile::tempdir().unwrap();
@@ -72,9 +72,9 @@ fn batch_size_does_not_affect_the_result() {
             replies.extend(directory.apply(batch).unwrap());
         }
         assert_eq!(replies.len(), node.log.len());
-        assert_eq!(directory.view().digest(), digest, "batches of {size}");
+        assert_eq!(directory.settled().unwrap().digest(), digest, "batches of {size}");
         assert_eq!(directory.view().recorded_digests().unwrap(), noted, "batches of {size}");
-        assert_eq!(dump(&directory.view()), expected, "batches of {size}");
+        assert_eq!(dump(&directory.settled().unwrap()), expected, "batches of {size}");
     }
 }
 
@@ -91,7 +91,7 @@ fn a_replica_reopened_at_its_checkpoint_catches_up() {
     let directory = open(folder.path());
     let at = directory.applied().unwrap().position.unwrap();
     assert_eq!(at, first.last().unwrap().position);
-    check_consistent(&directory.view());
+    check_consistent(&directory.settled().unwrap());
     directory.apply(rest).unwrap();
-    assert_eq!(dump(&directory.view()), dump(&node.view()));
+    assert_eq!(dump(&directory.settled().unwrap()), dump(&node.settled()));
 }

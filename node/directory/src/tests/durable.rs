@@ -47,7 +47,7 @@ fn compaction_shrinks_the_file_after_deletes() {
     for at in 0..14_500 {
         node.delete(&dn(at)).unwrap();
     }
-    let held = node.view();
+    let held = node.settled();
     let before = node.directory.store_stats().file_bytes;
     let content = dump(&held);
     let mut moved = 0;

@@ -167,10 +167,10 @@ fn malformed_posting_lists_are_refused() {
         ("half a number", list(0, b"ex", &[1, 0x80])),
         ("a number that is too large", list(0, b"ex", &[0xff; 12])),
     ] {
-        let before = dump(&node.view()).len();
+        let before = dump(&node.settled()).len();
         let refused = node.run(index_build::prepare(vec![list], None, vec![begun]));
         assert_eq!(kind(refused), OpErrorKind::Protocol, "{what}");
-        assert_eq!(dump(&node.view()).len(), before, "{what}");
+        assert_eq!(dump(&node.settled()).len(), before, "{what}");
     }
     build_all(&mut node);
     node.check();

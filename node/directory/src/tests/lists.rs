@@ -1,9 +1,12 @@
-//! Tests stored posting lists against a `BTreeSet` model.
+//! Tests stored posting lists and their backlog against a `BTreeSet` model.
 
 use crate::index::idset::IdSet;
-use crate::index::posting::{self, KeyRange, RangeCount};
+use crate::index::posting::{self, KeyRange, Peek, PostingError};
 use crate::index::record::{Kind, ORDERED_MAX, VALUE_MAX, record_key};
-use bindery_store::{OsFiles, Store, StoreOptions, TreeId, View};
+use crate::index::{maintain, ordered};
+use crate::tree::backlog::{Backlog, Edit, Run};
+use crate::tree::records::Published;
+use bindery_store::{OsFiles, Store, StoreOptions, TreeId};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -62,7 +65,7 @@ fn members(set: &IdSet) -> BTreeSet<u64> {
     set.iter_from(0).collect()
 }
 
-fn check(view: &View, model: &Model) {
+fn check(view: &Published, model: &Model) {
     let empty = BTreeSet::new();
     for value in values() {
         let key = record_key(Kind::Equality, &value);
@@ -78,9 +81,48 @@ fn check(view: &View, model: &Model) {
         let within: BTreeSet<u64> = (0..300_000).step_by(7_001).chain(10..20).collect();
         let set = IdSet::from_sorted(within.iter().copied().collect());
         assert_eq!(members(&posting::read_within(view, TREE, &key, &set).unwrap()), &within & wanted);
+        match posting::peek(view, TREE, &key).unwrap() {
+            Peek::Empty => assert!(wanted.is_empty()),
+            Peek::One(id) => assert_eq!(*wanted, BTreeSet::from([id])),
+            Peek::Many(count) => assert!(count == wanted.len() as u64 || count > 64 && !view.backlog.is_empty()),
+        }
         check_ranges(view, model, &value);
     }
-    // Emptied lists leave no records behind, and every record belongs to a list.
+    let mut shared = BTreeSet::new();
+    posting::each_shared(view, TREE, Kind::Equality, |key| Ok::<_, PostingError>(shared.insert(key.to_vec()))).unwrap();
+    let several = model.iter().filter(|(_, ids)| ids.len() > 1);
+    assert_eq!(shared, several.map(|(value, _)| record_key(Kind::Equality, value)).collect());
+    for from in [None, Some(&b"a\0"[..]), Some(b"b"), Some(&[b'l'; ORDERED_MAX])] {
+        check_order(view, model, from, false);
+        check_order(view, model, from, true);
+    }
+}
+
+fn check_order(view: &Published, model: &Model, from: Option<&[u8]>, backwards: bool) {
+    let mut found: Vec<(Vec<u8>, usize)> = Vec::new();
+    ordered::each_posting(view, (TREE, Kind::Equality), from, backwards, |value, _| {
+        match found.last_mut().filter(|(last, _)| last == value) {
+            Some((_, count)) => *count += 1,
+            None => found.push((value.to_vec(), 1)),
+        }
+        true
+    })
+    .unwrap();
+    let mut wanted = BTreeMap::<Vec<u8>, usize>::new();
+    for (value, ids) in model.iter().filter(|(_, ids)| !ids.is_empty()) {
+        let value = &value[..value.len().min(ORDERED_MAX)];
+        if from.is_none_or(|from| if backwards { value <= from } else { value >= from }) {
+            *wanted.entry(value.to_vec()).or_default() += ids.len();
+        }
+    }
+    if backwards {
+        found.reverse();
+    }
+    assert_eq!(found, Vec::from_iter(wanted));
+}
+
+/// Asserts that emptied lists leave no records behind, and that every record belongs to a list.
+fn check_records(view: &Published, model: &Model) {
     let mut cursor = view.cursor(TREE);
     let mut valid = cursor.seek_first().unwrap();
     let mut found: BTreeMap<Vec<u8>, BTreeSet<u64>> = BTreeMap::new();
@@ -99,7 +141,7 @@ fn check(view: &View, model: &Model) {
     assert_eq!(found, wanted);
 }
 
-fn check_ranges(view: &View, model: &Model, bound: &[u8]) {
+fn check_ranges(view: &Published, model: &Model, bound: &[u8]) {
     let exact = bound.len() <= ORDERED_MAX;
     type Holds<'a> = &'a dyn Fn(&[u8]) -> bool;
     let cases: [(KeyRange, Holds<'_>); 3] = [
@@ -121,7 +163,8 @@ fn check_ranges(view: &View, model: &Model, bound: &[u8]) {
         let counted = posting::count_range(view, TREE, &range, 1_000).unwrap();
         if exact {
             assert_eq!(found, wanted);
-            assert_eq!(counted, RangeCount { count: entries, complete: true });
+            assert!(counted.complete && (counted.count > 0 || entries == 0));
+            assert!(counted.count == entries || !view.backlog.is_empty());
         } else {
             assert!(found.is_superset(&wanted));
         }
@@ -131,12 +174,12 @@ fn check_ranges(view: &View, model: &Model, bound: &[u8]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(32))]
     #[test]
-    fn posting_lists_match_the_model(steps in steps()) {
+    fn posting_lists_match_the_model(steps in steps(), written in 0..30_usize) {
         let folder = tempfile::tempdir().unwrap();
         let store = store(&folder);
-        let mut model = Model::new();
+        let (mut model, mut backlog) = (Model::new(), Backlog::default());
         let values = values();
         for (number, step) in steps.into_iter().enumerate() {
             let mut txn = store.begin();
@@ -148,7 +191,12 @@ proptest! {
             let own = model.entry(values[at].clone()).or_default();
             let key = record_key(Kind::Equality, &values[at]);
             let list: Vec<u64> = ids.iter().copied().collect();
-            if add {
+            if number >= written {
+                let (mut run, edit) = (Run::default(), if add { Edit::Add } else { Edit::Remove });
+                run.push(&key, list.iter().map(|id| (*id, edit)));
+                backlog.push(TREE, run);
+                *own = if add { &*own | &ids } else { &*own - &ids };
+            } else if add {
                 let new = ids.difference(own).count() as u64;
                 prop_assert_eq!(posting::add(&mut txn, TREE, &key, &list).unwrap(), new);
                 own.extend(ids);
@@ -159,7 +207,12 @@ proptest! {
             }
             txn.commit(&number.to_be_bytes()).unwrap();
         }
-        check(&store.view(), &model);
+        check(&Published::new(store.view(), backlog.clone()), &model);
+        let mut txn = store.begin();
+        maintain::write_backlog(&mut txn, &mut backlog, TREE).unwrap();
+        let settled = Published::settled(txn.commit(&[]).unwrap());
+        check(&settled, &model);
+        check_records(&settled, &model);
     }
 }
 

@@ -5,6 +5,7 @@ mod access;
 mod account;
 mod alias;
 mod assertion;
+mod backlog;
 mod block;
 mod bulk;
 mod check;
@@ -140,6 +141,10 @@ impl Node {
         self.directory.view()
     }
 
+    pub fn settled(&self) -> ReadView {
+        self.directory.settled().unwrap()
+    }
+
     pub fn add_as(&mut self, identity: &Identity, dn: &str, attributes: &[(&str, &[&str])]) -> Result<Done, OpError> {
         let request = AddRequest { dn: dn.into(), attributes: attribute_list(attributes) };
         self.run(add::prepare(&self.view(), identity, request)?)
@@ -238,7 +243,7 @@ impl Node {
 
     /// Asserts that both [`check_consistent`] and the directory's own consistency check pass.
     pub fn check(&self) {
-        check_consistent(&self.view());
+        check_consistent(&self.settled());
         assert_eq!(self.directory.check(&mut |_, _| ()).unwrap().problems, [""; 0]);
     }
 }
@@ -269,6 +274,7 @@ pub fn kind(result: Result<Done, OpError>) -> OpErrorKind {
 
 /// Returns every record of every tree.
 pub fn dump(view: &ReadView) -> BTreeMap<(u32, Vec<u8>), Vec<u8>> {
+    assert!(view.store().backlog.is_empty());
     let mut all = BTreeMap::new();
     for tree in view.store().trees().unwrap() {
         let mut cursor = view.store().cursor(tree);
@@ -331,7 +337,7 @@ pub fn check_consistent(view: &ReadView) {
         let dn = Dn::parse(rdn).unwrap();
         let norm = dn.normalize(view.schema()).unwrap();
         let key = if *parent == 0 {
-            crate::tree::naming_context::suffix_rdn_key(&norm)
+            crate::tree::naming_context::suffix_rdn_key(&norm).into_vec()
         } else {
             norm.rdns()[0].as_bytes().to_vec()
         };

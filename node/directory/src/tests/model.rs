@@ -215,7 +215,7 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let directory = open(folder.path());
         directory.apply(&node.log).unwrap();
-        prop_assert_eq!(dump(&directory.view()), dump(&node.view()));
+        prop_assert_eq!(dump(&directory.settled().unwrap()), dump(&node.settled()));
     }
 }
 
@@ -235,6 +235,6 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let directory = open(folder.path());
         directory.apply(&node.log).unwrap();
-        prop_assert_eq!(dump(&directory.view()), dump(&node.view()));
+        prop_assert_eq!(dump(&directory.settled().unwrap()), dump(&node.settled()));
     }
 }

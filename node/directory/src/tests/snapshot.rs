@@ -44,20 +44,20 @@ pub fn install(directory: &Directory, chunks: &[Vec<u8>]) -> Result<(), Director
 #[test]
 fn round_trip_in_chunks_of_any_size() {
     let node = source();
-    let expected = dump(&node.view());
+    let expected = dump(&node.settled());
     let whole: Vec<u8> = chunks(&node.directory, 1 << 20).concat();
     for size in [1_000, 65_536, 10 << 20] {
         let cut = chunks(&node.directory, size);
         assert_eq!(cut.concat(), whole);
         let target = Node::new();
-        let before = target.view();
+        let before = target.settled();
         let digest = before.digest();
         install(&target.directory, &cut).unwrap();
-        assert_eq!(dump(&target.view()), expected);
+        assert_eq!(dump(&target.settled()), expected);
         assert_eq!(target.directory.applied().unwrap(), node.directory.applied().unwrap());
         assert_eq!(target.directory.durable().unwrap(), Some(node.directory.applied().unwrap()));
         assert_eq!(before.digest(), digest, "a view outlives the switch");
-        check_consistent(&target.view());
+        check_consistent(&target.settled());
         drop(before);
         let Node { directory, folder, .. } = target;
         drop(directory);
@@ -72,7 +72,7 @@ fn log_entries_can_be_applied_after_an_install() {
     install(&target.directory, &chunks(&node.directory, 4_096)).unwrap();
     node.add_ou("ou=later,dc=example,dc=com").unwrap();
     target.directory.apply(&node.log[node.log.len() - 1..]).unwrap();
-    assert_eq!(dump(&target.view()), dump(&node.view()));
+    assert_eq!(dump(&target.settled()), dump(&node.settled()));
 }
 
 /// A sender that loses its connection may retry while the first install is still finishing.
@@ -85,7 +85,7 @@ fn only_one_install_runs_at_a_time() {
     whole.iter().for_each(|chunk| first.chunk(chunk).unwrap());
     assert!(matches!(target.directory.begin_install(), Err(DirectoryError::Installing)));
     first.finish().unwrap();
-    assert_eq!(dump(&target.view()), dump(&node.view()));
+    assert_eq!(dump(&target.settled()), dump(&node.settled()));
     drop(target.directory.begin_install().unwrap());
     install(&target.directory, &whole).unwrap();
 }
@@ -105,7 +105,7 @@ fn an_abandoned_install_leaves_no_file_behind() {
 fn a_damaged_stream_changes_nothing() {
     let node = source();
     let target = Node::new();
-    let before = dump(&target.view());
+    let before = dump(&target.settled());
     let whole = chunks(&node.directory, 1 << 30).concat();
     for at in (0..whole.len()).step_by(whole.len() / 40) {
         let mut damaged = whole.clone();
@@ -115,7 +115,7 @@ fn a_damaged_stream_changes_nothing() {
     }
     let longer = [whole.clone(), b"x".to_vec()];
     assert!(install(&target.directory, &longer).is_err());
-    assert_eq!(dump(&target.view()), before);
+    assert_eq!(dump(&target.settled()), before);
     install(&target.directory, &[whole]).unwrap();
 }
 
@@ -196,7 +196,7 @@ impl File for MortalFile {
 fn an_install_is_atomic_across_a_crash_at_any_point() {
     let node = source();
     let stream = chunks(&node.directory, 100_000);
-    let new = dump(&node.view());
+    let new = dump(&node.settled());
     let (mut finished, mut undone) = (0, 0);
     let mut budget = 1;
     loop {
@@ -206,12 +206,12 @@ fn an_install_is_atomic_across_a_crash_at_any_point() {
         let directory = Directory::open(files, folder.path(), options()).unwrap();
         directory.apply(&node.log[..3]).unwrap();
         directory.checkpoint().unwrap();
-        let old = dump(&directory.view());
+        let old = dump(&directory.settled().unwrap());
         left.store(budget, Ordering::SeqCst);
         let result = install(&directory, &stream);
         drop(directory);
         let directory = open(folder.path());
-        let found = dump(&directory.view());
+        let found = dump(&directory.settled().unwrap());
         if found == new {
             finished += 1;
         } else {
@@ -225,7 +225,7 @@ fn an_install_is_atomic_across_a_crash_at_any_point() {
             .filter(|name| name.starts_with("store."))
             .collect();
         assert!(names.is_empty(), "{names:?}");
-        check_consistent(&directory.view());
+        check_consistent(&directory.settled().unwrap());
         if result.is_ok() {
             break;
         }

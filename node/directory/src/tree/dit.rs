@@ -54,7 +54,7 @@ pub fn resolve(records: &impl Records, contexts: &[NamingContext], name: &NormDn
 
 /// Returns the child of `parent` with this normalised RDN.
 pub fn child(records: &impl Records, parent: u64, rdn: &[u8]) -> Result<Option<u64>, DirectoryError> {
-    id_at(records, &tables::dn_key(parent, rdn))
+    id_at(records, &tables::inline_dn_key(parent, rdn))
 }
 
 /// Returns the entry id stored under `key` in the [`DN`] tree.
@@ -69,7 +69,7 @@ pub fn id_at(records: &impl Records, key: &[u8]) -> Result<Option<u64>, Director
 /// Returns the key and id of the first child of `parent` in the [`DN`] tree.
 pub fn first_child(records: &impl Records, parent: u64) -> Result<Option<(Vec<u8>, u64)>, DirectoryError> {
     let prefix = tables::dn_prefix(parent);
-    let mut cursor = records.records(DN);
+    let mut cursor = records.scan(DN);
     if !cursor.seek(&prefix)? || !cursor.key().starts_with(&prefix) {
         return Ok(None);
     }
@@ -135,8 +135,7 @@ pub fn dn_text(records: &impl Records, id: u64) -> Result<Option<String>, Direct
             return Ok(Some(text));
         }
         let step = records.record(ID2ENTRY, &tables::id_key(at), |bytes| {
-            let entry = StoredEntry::parse(bytes).map_err(|error| error.to_string())?;
-            Ok::<_, String>((entry.parent(), entry.rdn().to_owned()))
+            StoredEntry::name(bytes).map(|(parent, rdn)| (parent, rdn.to_owned()))
         })?;
         let Some(step) = step else {
             return Ok(None);

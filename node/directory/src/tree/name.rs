@@ -3,16 +3,31 @@
 use super::naming_context::NamingContext;
 use crate::error::{OpError, OpErrorKind};
 use bindery_model::DnError;
-use bindery_model::dn::{Dn, NormDn, Rdn};
+use bindery_model::dn::{Dn, NormDn, NormRdn, Rdn};
 use bindery_model::schema::Schema;
 use hashbrown::HashMap;
 use hashbrown::hash_map::EntryRef;
+use std::cell::Cell;
+use std::sync::{Arc, Weak};
 
 /// The longest normalised DN that can be loaded. This is the sorter's limit on key length.
 const SORTED_NAME_BYTES_MAX: usize = u16::MAX as usize;
 
+/// A longer DN is rare, and would let clients fill the memory of every thread.
+const RECENT_BYTES_MAX: usize = 256;
+
+/// The DNs that a thread has parsed with one schema.
+struct Recent {
+    schema: Weak<Schema>,
+    names: Names,
+}
+
+thread_local! {
+    static RECENT: Cell<Option<Box<Recent>>> = const { Cell::new(None) };
+}
+
 /// A DN, both as written and normalised.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Name {
     pub(crate) dn: Dn,
     pub(crate) norm: NormDn,
@@ -24,6 +39,21 @@ impl Name {
         let dn = Dn::parse(text).map_err(name_error)?;
         let norm = dn.normalize(schema).map_err(name_error)?;
         Ok(Name { dn, norm })
+    }
+
+    /// Calls `then` with the result of [`Name::parse`]. This allocates nothing if the thread has
+    /// recently parsed a sibling.
+    pub(crate) fn with<R>(text: &str, schema: &Arc<Schema>, then: impl FnOnce(Result<&Name, OpError>) -> R) -> R {
+        if text.len() > RECENT_BYTES_MAX {
+            return then(Name::parse(text, schema).as_ref().map_err(OpError::clone));
+        }
+        // A nested call finds nothing here, and starts afresh.
+        let known = RECENT.take().filter(|recent| recent.schema.as_ptr() == Arc::as_ptr(schema));
+        let mut recent =
+            known.unwrap_or_else(|| Box::new(Recent { schema: Arc::downgrade(schema), names: Names::default() }));
+        let result = then(recent.names.parse(text, schema));
+        RECENT.set(Some(recent));
+        result
     }
 
     /// Returns the DN in its stored spelling, which uses the first name of each attribute type.
@@ -59,6 +89,8 @@ pub(crate) struct Names {
     known: HashMap<String, Name>,
     /// The most recent DN without a parent.
     top: Name,
+    /// The buffers of the leaf that was replaced last.
+    spare: (Option<Rdn>, Option<NormRdn>),
 }
 
 impl Names {
@@ -68,7 +100,7 @@ impl Names {
     /// Works like [`Name::parse`]. Every call must pass the same schema.
     pub(crate) fn parse(&mut self, text: &str, schema: &Schema) -> Result<&Name, OpError> {
         // If the first RDN is malformed, the full parse below reports the error.
-        let first = Rdn::parse_first(text).ok().filter(|(_, parent)| !parent.is_empty());
+        let first = Rdn::parse_first(text, self.spare.0.take()).ok().filter(|(_, parent)| !parent.is_empty());
         let Some((leaf, parent)) = first else {
             self.top = Name::parse(text, schema)?;
             return Ok(&self.top);
@@ -78,10 +110,9 @@ impl Names {
         }
         match self.known.entry_ref(parent) {
             EntryRef::Occupied(known) => {
-                let norm = leaf.normalize(schema).map_err(name_error)?;
+                let norm = leaf.normalize_reusing(schema, self.spare.1.take()).map_err(name_error)?;
                 let name = known.into_mut();
-                name.dn.replace_leaf(leaf);
-                name.norm.replace_leaf(norm);
+                self.spare = (name.dn.replace_leaf(leaf), name.norm.replace_leaf(norm));
                 Ok(name)
             }
             EntryRef::Vacant(new) => Ok(new.insert(Name::parse(text, schema)?)),

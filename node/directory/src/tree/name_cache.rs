@@ -110,8 +110,7 @@ impl NameCache {
                 return Err(DirectoryError::inconsistent(what));
             }
             let step = records.get(ID2ENTRY, &tables::id_key(at), |bytes| {
-                let entry = StoredEntry::parse(bytes).map_err(|error| error.to_string())?;
-                Ok::<_, String>((entry.parent(), entry.rdn().to_owned()))
+                StoredEntry::name(bytes).map(|(parent, rdn)| (parent, rdn.to_owned()))
             })?;
             let Some(step) = step else { return Ok(None) };
             let (parent, rdn) = step.map_err(|error| DirectoryError::inconsistent(format!("entry {at}: {error}")))?;

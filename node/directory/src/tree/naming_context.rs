@@ -20,6 +20,6 @@ impl NamingContext {
 }
 
 /// Returns the RDN part of a suffix entry's key in the `DN` tree.
-pub(crate) fn suffix_rdn_key(norm: &NormDn) -> Vec<u8> {
+pub(crate) fn suffix_rdn_key(norm: &NormDn) -> tables::NameKey {
     tables::suffix_key(norm.rdns().iter().map(|rdn| rdn.as_bytes()))
 }

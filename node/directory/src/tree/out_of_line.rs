@@ -105,7 +105,7 @@ pub(crate) fn any_record(
     prefix: &[u8],
     mut visit: impl FnMut(&mut Cursor<'_>) -> Result<bool, DirectoryError>,
 ) -> Result<bool, DirectoryError> {
-    let mut cursor = records.records(VALUES).keys_only();
+    let mut cursor = records.scan(VALUES).keys_only();
     let mut found = cursor.seek(prefix)?;
     while found && cursor.key().starts_with(prefix) {
         if visit(&mut cursor)? {

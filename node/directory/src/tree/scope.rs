@@ -49,7 +49,7 @@ pub(crate) fn children_of(records: &impl Records, parent: u64) -> Result<Vec<u64
 
 fn each_child(records: &impl Records, parent: u64, mut visit: impl FnMut(u64) -> bool) -> Result<(), DirectoryError> {
     let prefix = tables::dn_prefix(parent);
-    let mut cursor = records.records(DN);
+    let mut cursor = records.scan(DN);
     let mut valid = cursor.seek(&prefix)?;
     while valid && cursor.key().starts_with(&prefix) {
         let id = tables::parse_u64(cursor.value())

@@ -5,6 +5,7 @@
 
 use super::records::Records;
 use bindery_store::{StoreError, TreeId};
+use smallvec::SmallVec;
 
 /// Directory-wide records: see the `META_*` keys.
 pub const META: TreeId = TreeId(0);
@@ -96,7 +97,15 @@ pub fn parse_u32(bytes: &[u8]) -> Option<u32> {
 
 /// Returns the [`DN`] key for the child of `parent` whose normalised RDN is `rdn`.
 pub fn dn_key(parent: u64, rdn: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(8 + rdn.len().min(RDN_KEY_BYTES));
+    inline_dn_key(parent, rdn).into_vec()
+}
+
+/// A key, or a part of one, that needs no allocation for an ordinary name.
+pub type NameKey = SmallVec<[u8; 96]>;
+
+/// Works like [`dn_key`].
+pub fn inline_dn_key(parent: u64, rdn: &[u8]) -> NameKey {
+    let mut key = NameKey::new();
     key.extend_from_slice(&parent.to_be_bytes());
     // An RDN of exactly the maximum length is hashed too. Otherwise it could collide with the
     // shortened form of a longer one.
@@ -148,8 +157,8 @@ pub fn dn_prefix(parent: u64) -> [u8; 8] {
 
 /// Returns the RDN part of a suffix entry's [`DN`] key. It consists of all normalised RDNs of the
 /// suffix, leaf first, each preceded by its length.
-pub fn suffix_key<'a>(rdns: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
-    let mut key = Vec::new();
+pub fn suffix_key<'a>(rdns: impl Iterator<Item = &'a [u8]>) -> NameKey {
+    let mut key = NameKey::new();
     for rdn in rdns {
         key.extend_from_slice(&(rdn.len() as u32).to_be_bytes());
         key.extend_from_slice(rdn);
@@ -235,7 +244,7 @@ pub fn session_prefix() -> &'static [u8] {
 /// few keys share a prefix.
 pub fn keys_with_prefix(records: &impl Records, tree: TreeId, prefix: &[u8]) -> Result<Vec<Vec<u8>>, StoreError> {
     let mut keys = Vec::new();
-    let mut cursor = records.records(tree);
+    let mut cursor = records.scan(tree);
     let mut found = cursor.seek(prefix)?;
     while found && cursor.key().starts_with(prefix) {
         keys.push(cursor.key().to_vec());

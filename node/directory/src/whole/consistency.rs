@@ -361,7 +361,7 @@ fn complete(view: &ReadView) -> impl Iterator<Item = &Index> {
 fn name_key(view: &ReadView, stored: &StoredEntry<'_>) -> Option<Vec<u8>> {
     let norm = Dn::parse(stored.rdn()).ok()?.normalize(&view.config.schema).ok()?;
     let rdn = match stored.parent() {
-        ROOT_ID => naming_context::suffix_rdn_key(&norm),
+        ROOT_ID => naming_context::suffix_rdn_key(&norm).into_vec(),
         _ => norm.rdns().first()?.as_bytes().to_vec(),
     };
     Some(tables::dn_key(stored.parent(), &rdn))

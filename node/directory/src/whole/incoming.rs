@@ -11,7 +11,7 @@
 //! Other clients may change the directory in the meantime, so apply validates each entry again.
 //! Sorting stays within the given memory budget for input of any size.
 
-use super::bulk::{Duplicates, NameRecord, Problem, SortSpace, SortedValues, UniqueValues, damaged};
+use super::bulk::{Duplicates, EXISTS, NameRecord, Problem, SortSpace, SortedValues, UniqueValues, damaged};
 use crate::change::new_entry::{self, Origin, Spelled};
 use crate::change::operational::Operational;
 use crate::command::{Add, COMMAND_BYTES_MAX, ExistingMode};
@@ -280,9 +280,7 @@ impl Path {
         let (ordinal, late) = if id.is_some() { (0, false) } else { (record.ordinal, late) };
         self.above.push(Above { name_bytes: name.len(), id, ordinal, late });
         if refused {
-            let what = "the entry exists already; use --existing skip to keep it, --existing replace to overwrite it, \
-                        or --mirror to also delete what the input lacks";
-            return Err(OpError::new(OpErrorKind::EntryAlreadyExists, what).into());
+            return Err(OpError::new(OpErrorKind::EntryAlreadyExists, EXISTS).into());
         }
         match double {
             Some(error) if self.mode == ExistingMode::Replace => Err(error.into()),

@@ -18,10 +18,10 @@ use crate::history::{ChangeRecord, Mark, RecordKind};
 use crate::state::applied::label;
 use crate::state::counters::{LoadUnderWay, State};
 use crate::state::meta;
-use crate::tree::records::Records;
+use crate::tree::records::Published;
 use crate::tree::tables::HISTORY;
 use crate::tree::tables::{self, META, META_LOADED};
-use bindery_store::{FileSystem, Store, StoreOptions, View};
+use bindery_store::{FileSystem, Store, StoreOptions};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -92,12 +92,12 @@ impl LoadWriter {
 }
 
 /// Returns the log index and digest of the load, if the store is marked as complete.
-fn loaded(records: &impl Records) -> Result<Option<(u64, Digest)>, DirectoryError> {
+fn loaded(store: &Store) -> Result<Option<(u64, Digest)>, DirectoryError> {
     let parse = |bytes: &[u8]| {
         let (load, digest) = bytes.split_at_checked(8)?;
         Some((tables::parse_u64(load)?, Digest::from_be_bytes(digest.try_into().ok()?)))
     };
-    Ok(records.record(META, META_LOADED, parse)?.flatten())
+    Ok(store.view().get(META, META_LOADED, parse)?.flatten())
 }
 
 /// Brings the staging store up to the log position of `switch` and makes it durable, ready to be
@@ -106,14 +106,14 @@ pub(crate) fn prepare_switch(
     files: &Arc<dyn FileSystem>,
     folder: &Path,
     options: StoreOptions,
-    (present, state): (&View, &State),
+    (present, state): (&Published, &State),
     switch: &Switch,
 ) -> Result<bool, DirectoryError> {
     if !install::exists(&**files, folder, Source::Load)? {
         return Ok(false);
     }
     let store = Store::open(files.clone(), &Source::Load.path(folder), options)?;
-    if loaded(&store.view())? != Some((switch.load, switch.digest)) {
+    if loaded(&store)? != Some((switch.load, switch.digest)) {
         return Ok(false);
     }
     let mut txn = store.begin();
@@ -129,7 +129,7 @@ pub(crate) fn prepare_switch(
     }
     let mut state = State { applied: Some(switch.position), next_id: switch.next_id, load: None, ..state.clone() };
     if let Some(history) = &mut state.history {
-        // The directory was empty, but its history may say how it became so.
+        // The directory was nearly empty, but its history may say how it became so.
         let mut cursor = present.cursor(HISTORY);
         let mut found = cursor.seek_first()?;
         while found {
@@ -167,7 +167,7 @@ pub(crate) fn forget(
     }
     // A store that cannot be opened counts as incomplete.
     let whole = Store::open(files.clone(), &Source::Load.path(folder), options).map_err(DirectoryError::from);
-    let of = whole.and_then(|store| loaded(&store.view())).ok().flatten();
+    let of = whole.and_then(|store| loaded(&store)).ok().flatten();
     let awaited = of.is_some_and(|(load, _)| {
         let begun = state.applied.is_some_and(|applied| applied.index >= load);
         !begun || state.load.as_ref().is_some_and(|present| present.index == load)

@@ -56,11 +56,10 @@ impl NormDn {
         Self(std::iter::once(rdn).chain(self.0.iter().cloned()).collect())
     }
 
-    /// Replaces the leaf RDN, which gives the DN of a sibling. Does nothing for the root.
-    pub fn replace_leaf(&mut self, rdn: NormRdn) {
-        if let Some(leaf) = self.0.first_mut() {
-            *leaf = rdn;
-        }
+    /// Replaces the leaf RDN, which gives the DN of a sibling. Returns the old one, or `None` for
+    /// the root.
+    pub fn replace_leaf(&mut self, rdn: NormRdn) -> Option<NormRdn> {
+        Some(std::mem::replace(self.0.first_mut()?, rdn))
     }
 
     /// Returns whether this DN is `base` or one of its descendants.

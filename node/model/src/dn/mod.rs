@@ -111,11 +111,10 @@ impl Dn {
         self.rdns.is_empty()
     }
 
-    /// Replaces the leaf RDN, which gives the DN of a sibling. Does nothing for the root.
-    pub fn replace_leaf(&mut self, rdn: Rdn) {
-        if let Some(leaf) = self.rdns.first_mut() {
-            *leaf = rdn;
-        }
+    /// Replaces the leaf RDN, which gives the DN of a sibling. Returns the old one, or `None` for
+    /// the root.
+    pub fn replace_leaf(&mut self, rdn: Rdn) -> Option<Rdn> {
+        Some(std::mem::replace(self.rdns.first_mut()?, rdn))
     }
 
     /// Returns the parent's DN, or `None` for the root.

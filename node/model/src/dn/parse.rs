@@ -30,13 +30,14 @@ impl Rdn {
         }
     }
 
-    /// Parses the first RDN of a DN and returns it with the unparsed DN of the parent.
-    pub fn parse_first(text: &str) -> Result<(Self, &str), DnError> {
+    /// Parses the first RDN of a DN and returns it with the unparsed DN of the parent. Reuses the
+    /// buffers of `spare`.
+    pub fn parse_first(text: &str, spare: Option<Rdn>) -> Result<(Self, &str), DnError> {
         if text.len() > MAX_DN_BYTES {
             return Err(DnError::TooLarge { limit: MAX_DN_BYTES, unit: "bytes" });
         }
         let mut parser = Parser { text: text.as_bytes(), at: 0 };
-        let (rdn, _) = parser.rdn()?;
+        let (rdn, _) = parser.rdn(spare.map(|spare| spare.avas).unwrap_or_default())?;
         // Separators are ASCII, so `parser.at` is on a character boundary.
         Ok((rdn, text.get(parser.at..).unwrap_or_default()))
     }
@@ -54,7 +55,7 @@ fn dn(text: &[u8]) -> Result<Dn, DnError> {
     }
     let mut rdns = Vec::with_capacity(4);
     loop {
-        let (rdn, more) = parser.rdn()?;
+        let (rdn, more) = parser.rdn(Vec::new())?;
         if rdns.len() == MAX_RDNS {
             return Err(DnError::TooLarge { limit: MAX_RDNS, unit: "RDNs" });
         }
@@ -86,14 +87,15 @@ impl Parser<'_> {
         Err(DnError::Syntax { at: self.at, reason })
     }
 
-    /// Parses one RDN. The flag is true if another RDN follows.
-    fn rdn(&mut self) -> Result<(Rdn, bool), DnError> {
-        let mut avas = Vec::with_capacity(1);
+    /// Parses one RDN into the buffers of `avas`. The flag is true if another RDN follows.
+    fn rdn(&mut self, mut avas: Vec<Ava>) -> Result<(Rdn, bool), DnError> {
+        let mut spare = avas.drain(..).next();
+        avas.reserve_exact(1);
         loop {
             if avas.len() == MAX_AVAS {
                 return Err(DnError::TooLarge { limit: MAX_AVAS, unit: "values in one RDN" });
             }
-            avas.push(self.ava()?);
+            avas.push(self.ava(spare.take().unwrap_or_else(|| Ava::new("", [])))?);
             match self.peek() {
                 None => return Ok((Rdn::new(avas)?, false)),
                 Some(b'+') => self.at += 1,
@@ -106,9 +108,10 @@ impl Parser<'_> {
         }
     }
 
-    fn ava(&mut self) -> Result<Ava, DnError> {
+    fn ava(&mut self, Ava { mut attribute, value }: Ava) -> Result<Ava, DnError> {
         self.skip_spaces();
-        let attribute = self.attribute_type()?;
+        attribute.clear();
+        attribute.extend(self.attribute_type()?.iter().map(|ascii| char::from(*ascii)));
         self.skip_spaces();
         if self.peek() != Some(b'=') {
             return self.fail("expected '=' after the attribute type");
@@ -118,7 +121,7 @@ impl Parser<'_> {
         let value = match self.peek() {
             Some(b'#') => self.hex_value()?,
             Some(b'"') => self.quoted_value()?,
-            _ => self.string_value()?,
+            _ => self.string_value(value)?,
         };
         self.skip_spaces();
         Ok(Ava { attribute, value })
@@ -126,7 +129,7 @@ impl Parser<'_> {
 
     /// Parses `descr / numericoid` and drops the `OID.` prefix of RFC 1779. Accepts underscores,
     /// as other servers do.
-    fn attribute_type(&mut self) -> Result<String, DnError> {
+    fn attribute_type(&mut self) -> Result<&[u8], DnError> {
         if self.text[self.at..].get(..4).is_some_and(|prefix| prefix.eq_ignore_ascii_case(b"oid."))
             && self.text.get(self.at + 4).is_some_and(u8::is_ascii_digit)
         {
@@ -150,7 +153,7 @@ impl Parser<'_> {
             }
             _ => return self.fail("expected an attribute type"),
         }
-        Ok(String::from_utf8_lossy(&self.text[start..self.at]).into_owned())
+        Ok(&self.text[start..self.at])
     }
 
     /// Parses `#` followed by a BER element in hex (RFC 4514, 2.4). For a primitive string,
@@ -209,11 +212,12 @@ impl Parser<'_> {
         }
     }
 
-    fn string_value(&mut self) -> Result<Vec<u8>, DnError> {
+    fn string_value(&mut self, mut value: Vec<u8>) -> Result<Vec<u8>, DnError> {
         // Most values are plain text up to a separator.
         let rest = &self.text[self.at..];
         let special = |byte: &u8| matches!(byte, b',' | b'+' | b';' | b'\\' | b'"' | b'<' | b'>' | b'\0');
-        let mut value = rest[..rest.iter().position(special).unwrap_or(rest.len())].to_vec();
+        value.clear();
+        value.extend_from_slice(&rest[..rest.iter().position(special).unwrap_or(rest.len())]);
         self.at += value.len();
         // Track the length without unescaped trailing spaces, which are not part of the value.
         let blank = |byte: &u8| matches!(byte, b' ' | b'\n' | b'\r' | b'\t');

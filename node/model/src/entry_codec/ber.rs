@@ -38,7 +38,10 @@ fn put_header(tag: u8, content: usize, out: &mut Vec<u8>) {
 /// Appends `value` as one member of a SET OF AttributeValue.
 #[inline]
 pub fn put_value(value: &[u8], out: &mut Vec<u8>) {
-    put_header(OCTET_STRING, value.len(), out);
+    match u8::try_from(value.len()) {
+        Ok(length @ ..0x80) => out.extend_from_slice(&[OCTET_STRING, length]),
+        _ => put_header(OCTET_STRING, value.len(), out),
+    }
     out.extend_from_slice(value);
 }
 
@@ -60,12 +63,19 @@ pub(super) fn take_value(input: &[u8]) -> Option<(&[u8], &[u8])> {
 /// Appends a PartialAttribute. `options` is `;a;b` or empty, and `set` holds the encoded values.
 #[inline]
 pub(super) fn put_attribute(name: &str, options: &str, set: &[u8], out: &mut Vec<u8>) {
-    put_attribute_head(name, options, set.len(), out);
+    match u8::try_from(2 + name.len() + 2 + set.len()) {
+        // In most attributes, every length takes one byte.
+        Ok(content @ ..0x80) if options.is_empty() => {
+            out.extend_from_slice(&[SEQUENCE, content, OCTET_STRING, name.len() as u8]);
+            out.extend_from_slice(name.as_bytes());
+            out.extend_from_slice(&[SET, set.len() as u8]);
+        }
+        _ => put_attribute_head(name, options, set.len(), out),
+    }
     out.extend_from_slice(set);
 }
 
 /// Appends a PartialAttribute up to its values, and reserves `set_bytes` for them.
-#[inline]
 pub(super) fn put_attribute_head(name: &str, options: &str, set_bytes: usize, out: &mut Vec<u8>) {
     let description = name.len() + options.len();
     let content = element_bytes(description) + element_bytes(set_bytes);

@@ -36,7 +36,7 @@ mod varint;
 
 pub use ber::{element_bytes, put_partial_attribute, put_value};
 pub use encode::encode;
-pub use stored::{StoredAttribute, StoredEntry, Values};
+pub use stored::{Rows, StoredAttribute, StoredEntry, Values};
 
 use crate::schema::AttrId;
 

@@ -39,7 +39,7 @@ pub struct Values<'a> {
 /// An iterator over attribute rows. It stops at a malformed row, which [`StoredEntry::parse`]
 /// rules out.
 #[derive(Debug, Clone)]
-struct Rows<'a> {
+pub struct Rows<'a> {
     rest: &'a [u8],
 }
 
@@ -50,13 +50,7 @@ impl<'a> StoredEntry<'a> {
     /// `Version`, `Malformed`.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, CodecError> {
         let malformed = CodecError::Malformed;
-        let (&version, rest) = bytes.split_first().ok_or(malformed("it is empty"))?;
-        if version != VERSION {
-            return Err(CodecError::Version(version));
-        }
-        let (parent, rest) = take_varint(rest).ok_or(malformed("the parent is cut off"))?;
-        let (rdn, rest) = take_counted(rest).ok_or(malformed("the RDN is cut off"))?;
-        let rdn = std::str::from_utf8(rdn).map_err(|_| malformed("the RDN is not UTF-8"))?;
+        let (parent, rdn, rest) = split_name(bytes)?;
         let lengths = malformed("the lengths of the attributes are cut off");
         let (user_bytes, rest) = take_varint(rest).ok_or(lengths.clone())?;
         let (operational_bytes, rows) = take_varint(rest).ok_or(lengths)?;
@@ -75,6 +69,14 @@ impl<'a> StoredEntry<'a> {
         Ok(Self { parent, rdn, rows, user_bytes, has_out_of_line })
     }
 
+    /// Returns the parent's ID and the RDN of an encoded entry, without looking at its attributes.
+    ///
+    /// # Errors
+    /// `Version`, `Malformed`.
+    pub fn name(bytes: &'a [u8]) -> Result<(u64, &'a str), CodecError> {
+        split_name(bytes).map(|(parent, rdn, _)| (parent, rdn))
+    }
+
     /// Returns the ID of the parent entry.
     pub fn parent(&self) -> u64 {
         self.parent
@@ -91,11 +93,11 @@ impl<'a> StoredEntry<'a> {
     }
 
     /// Returns objectClass and the other user attributes.
-    pub fn user_attributes(&self) -> impl Iterator<Item = StoredAttribute<'a>> + Clone + use<'a> {
+    pub fn user_attributes(&self) -> Rows<'a> {
         Rows { rest: &self.rows[..self.user_bytes] }
     }
 
-    pub fn operational_attributes(&self) -> impl Iterator<Item = StoredAttribute<'a>> + Clone + use<'a> {
+    pub fn operational_attributes(&self) -> Rows<'a> {
         Rows { rest: &self.rows[self.user_bytes..] }
     }
 
@@ -180,10 +182,24 @@ impl<'a> StoredEntry<'a> {
     }
 }
 
+/// Splits the parent's ID and the RDN off an encoded entry.
+#[inline]
+fn split_name(bytes: &[u8]) -> Result<(u64, &str, &[u8]), CodecError> {
+    let malformed = CodecError::Malformed;
+    let (&version, rest) = bytes.split_first().ok_or(malformed("it is empty"))?;
+    if version != VERSION {
+        return Err(CodecError::Version(version));
+    }
+    let (parent, rest) = take_varint(rest).ok_or(malformed("the parent is cut off"))?;
+    let (rdn, rest) = take_counted(rest).ok_or(malformed("the RDN is cut off"))?;
+    Ok((parent, std::str::from_utf8(rdn).map_err(|_| malformed("the RDN is not UTF-8"))?, rest))
+}
+
 impl<'a> Iterator for Rows<'a> {
     type Item = StoredAttribute<'a>;
 
-    #[inline]
+    // As a call, this takes twice as many instructions, and runs twice for each attribute sent.
+    #[inline(always)]
     fn next(&mut self) -> Option<StoredAttribute<'a>> {
         let (tag, rest) = take_varint(self.rest)?;
         let id = AttrId(u32::try_from(tag >> 1).ok()?);
@@ -209,6 +225,7 @@ impl<'a> StoredAttribute<'a> {
     }
 
     /// Returns the options as `;a;b`, or an empty string if there are none.
+    #[inline]
     pub fn options_text(&self) -> &'a str {
         if self.options.is_empty() { "" } else { std::str::from_utf8(self.options).unwrap_or_default() }
     }
@@ -238,6 +255,7 @@ impl<'a> StoredAttribute<'a> {
     }
 
     /// Appends the attribute in its wire encoding. The caller looks up `name` in the schema.
+    #[inline]
     pub fn put_ber(&self, name: &str, out: &mut Vec<u8>) {
         put_attribute(name, self.options_text(), self.values, out);
     }

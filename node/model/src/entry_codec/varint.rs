@@ -31,7 +31,7 @@ pub(super) fn put_counted(content: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Splits a varint off `input`. Returns `None` if it is truncated, overflows or is not minimal.
-#[inline]
+#[inline(always)]
 pub(super) fn take_varint(input: &[u8]) -> Option<(u64, &[u8])> {
     match input {
         [first @ 0..0x80, rest @ ..] => Some((u64::from(*first), rest)),
@@ -40,6 +40,7 @@ pub(super) fn take_varint(input: &[u8]) -> Option<(u64, &[u8])> {
     }
 }
 
+#[cold]
 fn take_long(input: &[u8]) -> Option<(u64, &[u8])> {
     let mut number = 0;
     for (at, &byte) in input.iter().take(MAX_BYTES).enumerate() {
@@ -56,7 +57,7 @@ fn take_long(input: &[u8]) -> Option<(u64, &[u8])> {
 }
 
 /// Splits a length-prefixed field off `input`.
-#[inline]
+#[inline(always)]
 pub(super) fn take_counted(input: &[u8]) -> Option<(&[u8], &[u8])> {
     let (bytes, rest) = take_varint(input)?;
     rest.split_at_checked(usize::try_from(bytes).ok()?)

@@ -91,6 +91,28 @@ impl Filter {
         self.resolve_at(schema, 1, true)
     }
 
+    /// Works like [`Self::resolve_request`]. Allocates nothing if `spare` is the result for the
+    /// same presence or equality item with any value.
+    pub fn resolve_reusing(&self, schema: &Schema, mut spare: ResolvedFilter) -> ResolvedFilter {
+        let is_reused = match (self, &mut spare) {
+            (Self::Present { description }, ResolvedFilter::Item { attribute, assertion: Assertion::Present }) => {
+                attribute.plain_type(description, schema).is_some()
+            }
+            (
+                Self::Equality { description, value },
+                ResolvedFilter::Item { attribute, assertion: Assertion::Equality { rule, key } },
+            ) => {
+                key.clear();
+                // Some values of these rules resolve to other kinds of assertion.
+                !matches!(rule, MatchingRule::ObjectIdentifierMatch | MatchingRule::CertificateExactMatch)
+                    && attribute.plain_type(description, schema).is_some_and(|own| own.equality == Some(*rule))
+                    && rule.normalize_assertion_into(value, schema, key).is_ok()
+            }
+            _ => false,
+        };
+        if is_reused { spare } else { self.resolve_request(schema) }
+    }
+
     fn resolve_at(&self, schema: &Schema, depth: usize, is_request: bool) -> ResolvedFilter {
         // The parser enforces this limit, but a filter built in code could overflow the stack.
         if depth > if is_request { MAX_REQUEST_DEPTH } else { MAX_DEPTH } {
@@ -170,6 +192,12 @@ impl AttributeTest {
     /// Returns the test for an attribute type and its subtypes.
     pub fn of(id: AttrId, schema: &Schema) -> AttributeTest {
         AttributeTest { named: Some(id), ids: schema.subtypes(id).to_vec(), options: Vec::new(), dn_attributes: false }
+    }
+
+    /// Returns the attribute type `name`, if this is the test for it without any options.
+    fn plain_type<'s>(&self, name: &[u8], schema: &'s Schema) -> Option<&'s AttributeType> {
+        let id = schema.attribute_id(name).filter(|id| self.named == Some(*id) && self.ids == schema.subtypes(*id))?;
+        schema.attribute_by_id(id).filter(|_| self.options.is_empty() && !self.dn_attributes)
     }
 
     /// Returns whether the test selects this attribute type.

@@ -47,12 +47,22 @@ impl MatchingRule {
     /// also validate the syntax, because an invalid assertion makes both the filter item and its
     /// negation Undefined (RFC 4511 4.5.1.7).
     pub fn normalize_assertion(self, assertion: &[u8], schema: &Schema) -> Result<Vec<u8>, InvalidValue> {
+        let mut out = Vec::with_capacity(assertion.len() + 8);
+        self.normalize_assertion_into(assertion, schema, &mut out)?;
+        Ok(out)
+    }
+
+    /// Appends the result of [`Self::normalize_assertion`] to `out`.
+    pub(crate) fn normalize_assertion_into(
+        self,
+        assertion: &[u8],
+        schema: &Schema,
+        out: &mut Vec<u8>,
+    ) -> Result<(), InvalidValue> {
         if self.is_text() {
             self.syntax().validate(assertion)?;
         }
-        let mut out = Vec::with_capacity(assertion.len() + 8);
-        assertion_key(self, assertion, schema, &mut out)?;
-        Ok(out)
+        assertion_key(self, assertion, schema, out)
     }
 }
 
@@ -67,7 +77,13 @@ impl Dn {
 impl Rdn {
     /// Normalises the RDN. See [`Dn::normalize`].
     pub fn normalize(&self, schema: &Schema) -> Result<NormRdn, DnError> {
-        let mut key = Vec::with_capacity(24);
+        self.normalize_reusing(schema, None)
+    }
+
+    /// Works like [`Rdn::normalize`], and reuses the buffer of `spare`.
+    pub fn normalize_reusing(&self, schema: &Schema, spare: Option<NormRdn>) -> Result<NormRdn, DnError> {
+        let mut key = spare.map_or_else(|| Vec::with_capacity(24), NormRdn::into_bytes);
+        key.clear();
         if let [ava] = self.avas.as_slice() {
             ava.normalize_into(schema, &mut key)?;
         } else {

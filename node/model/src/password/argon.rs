@@ -1,6 +1,6 @@
 //! `{ARGON2}` followed by a PHC string (RFC 9106), the format of OpenLDAP's pw-argon2.
 
-use argon2::{Algorithm, Argon2, Params, Version};
+use argon2::{Algorithm, Argon2, Block, Params, Version};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
@@ -18,6 +18,24 @@ const MAX_LANES: u32 = 64;
 const MAX_OUTPUT_BYTES: usize = 512;
 /// RFC 9106 3.1 allows 4 bytes, but a wrong password could match so short a hash by chance.
 const MIN_OUTPUT_BYTES: usize = 16;
+
+/// Keeps the memory of one Argon2 hash for the next, since mapping it takes a quarter of the time.
+/// It keeps at most as much as a new hash needs.
+#[derive(Default)]
+pub struct Workspace(Vec<Block>);
+
+impl Workspace {
+    /// Returns whether the workspace holds no memory.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn release_if(&mut self, is_due: bool) {
+        if is_due {
+            self.0 = Vec::new();
+        }
+    }
+}
 
 pub(super) struct ArgonHash {
     context: Argon2<'static>,
@@ -70,9 +88,15 @@ impl ArgonHash {
         self.context.params().m_cost()
     }
 
-    pub fn verify(&self, clear: &[u8]) -> Verdict {
-        let mut derived = vec![0; self.hash.len()];
-        match self.context.hash_password_into(clear, &self.salt, &mut derived) {
+    pub fn verify(&self, clear: &[u8], workspace: &mut Workspace) -> Verdict {
+        let (mut derived, blocks) = (vec![0; self.hash.len()], self.context.params().block_count());
+        if workspace.0.len() < blocks {
+            workspace.release_if(true);
+            workspace.0 = vec![Block::default(); blocks];
+        }
+        let hashed = self.context.hash_password_into_with_memory(clear, &self.salt, &mut derived, &mut workspace.0);
+        workspace.release_if(self.memory_kib() > MEMORY_KIB);
+        match hashed {
             Ok(()) => compare(&self.hash, &derived),
             // The salt is shorter than the algorithm allows.
             Err(_) => Verdict::Malformed,

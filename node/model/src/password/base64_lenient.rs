@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use smallvec::SmallVec;
 
 use super::Verdict;
 
@@ -17,4 +18,17 @@ pub(super) fn decode(text: &[u8]) -> Result<Vec<u8>, Verdict> {
     // base64(1) wraps long hashes, and slapd accepts the result.
     let joined = || text.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).collect::<Vec<u8>>();
     ENGINE.decode(text).or_else(|_| ENGINE.decode(joined())).map_err(|_| Verdict::Malformed)
+}
+
+/// Bytes that need no allocation if they are a digest with an ordinary salt.
+pub(super) type Decoded = SmallVec<[u8; INLINE_BYTES]>;
+const INLINE_BYTES: usize = 96;
+
+/// Works like [`decode`].
+pub(super) fn decode_inline(text: &[u8]) -> Result<Decoded, Verdict> {
+    let mut bytes = [0; INLINE_BYTES];
+    match ENGINE.decode_slice(text, &mut bytes) {
+        Ok(length) => Ok(Decoded::from_buf_and_len(bytes, length)),
+        Err(_) => decode(text).map(Decoded::from_vec),
+    }
 }

@@ -6,7 +6,8 @@ use md5::Md5;
 use sha1::Sha1;
 use sha2::{Digest, Sha256, Sha384, Sha512};
 
-use super::{Verdict, base64_lenient, compare};
+use super::base64_lenient::{self, Decoded};
+use super::{Verdict, compare};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Algorithm {
@@ -28,9 +29,9 @@ impl Algorithm {
         }
     }
 
-    fn digest(self, clear: &[u8], salt: &[u8]) -> Vec<u8> {
-        fn of<D: Digest>(clear: &[u8], salt: &[u8]) -> Vec<u8> {
-            D::new().chain_update(clear).chain_update(salt).finalize().to_vec()
+    fn digest(self, clear: &[u8], salt: &[u8]) -> Decoded {
+        fn of<D: Digest>(clear: &[u8], salt: &[u8]) -> Decoded {
+            Decoded::from_slice(&D::new().chain_update(clear).chain_update(salt).finalize())
         }
         match self {
             Self::Md5 => of::<Md5>(clear, salt),
@@ -45,12 +46,12 @@ impl Algorithm {
 /// A hash stored as `base64(digest(password + salt) + salt)`.
 pub(super) struct DigestHash {
     algorithm: Algorithm,
-    digest_and_salt: Vec<u8>,
+    digest_and_salt: Decoded,
 }
 
 impl DigestHash {
     pub fn parse(algorithm: Algorithm, salted: bool, data: &[u8]) -> Result<Self, Verdict> {
-        let digest_and_salt = base64_lenient::decode(data)?;
+        let digest_and_salt = base64_lenient::decode_inline(data)?;
         let length = digest_and_salt.len();
         if length < algorithm.output_bytes() || (!salted && length > algorithm.output_bytes()) {
             return Err(Verdict::Malformed);

@@ -1,6 +1,6 @@
 //! Parses, classifies and verifies stored password values.
 
-use super::argon::ArgonHash;
+use super::argon::{ArgonHash, Workspace};
 use super::crypt::CryptHash;
 use super::digest::{Algorithm, DigestHash};
 use super::pbkdf::PbkdfHash;
@@ -9,9 +9,14 @@ use super::{MAX_CLEAR_BYTES, Verdict, compare};
 
 /// Verifies `clear` against a stored value, using a constant-time comparison.
 pub fn verify(stored: &[u8], clear: &[u8]) -> Verdict {
+    verify_in(stored, clear, &mut Workspace::default())
+}
+
+/// Works like [`verify`], with the memory in `workspace`.
+pub fn verify_in(stored: &[u8], clear: &[u8], workspace: &mut Workspace) -> Verdict {
     match Stored::parse(stored) {
         Ok(_) if clear.len() > MAX_CLEAR_BYTES => Verdict::Mismatch,
-        Ok(stored) => stored.verify(clear),
+        Ok(stored) => stored.verify(clear, workspace),
         Err(verdict) => verdict,
     }
 }
@@ -70,7 +75,7 @@ pub fn is_costly(stored: &[u8]) -> bool {
 
 /// Returns whether verifying is too slow (over about 50 µs) for a thread that serves connections.
 pub fn is_slow(stored: &[u8]) -> bool {
-    Stored::parse(stored).is_ok_and(|stored| stored.is_slow())
+    scheme_of(stored).and_then(digest_scheme).is_none() && Stored::parse(stored).is_ok_and(|stored| stored.is_slow())
 }
 
 /// Returns the secret in a `{SCRAM-SHA-256}` value.
@@ -102,20 +107,12 @@ impl<'a> Stored<'a> {
         let Some((scheme, exact)) = split_scheme(stored) else { return Ok(Self::Clear(stored)) };
         // Editors and scripts leave white space around hashes. In cleartext it is significant.
         let data = exact.trim_ascii();
-        let digest = |algorithm, salted| DigestHash::parse(algorithm, salted, data).map(Self::Digest);
+        if let Some((algorithm, salted)) = digest_scheme(scheme) {
+            return DigestHash::parse(algorithm, salted, data).map(Self::Digest);
+        }
         // Scheme names are case-insensitive (RFC 3112 section 2).
         match scheme.to_ascii_uppercase().as_str() {
             "CLEARTEXT" | "CLEAR" => Ok(Self::Clear(exact)),
-            "SHA" => digest(Algorithm::Sha1, false),
-            "SSHA" => digest(Algorithm::Sha1, true),
-            "MD5" => digest(Algorithm::Md5, false),
-            "SMD5" => digest(Algorithm::Md5, true),
-            "SHA256" => digest(Algorithm::Sha256, false),
-            "SSHA256" => digest(Algorithm::Sha256, true),
-            "SHA384" => digest(Algorithm::Sha384, false),
-            "SSHA384" => digest(Algorithm::Sha384, true),
-            "SHA512" => digest(Algorithm::Sha512, false),
-            "SSHA512" => digest(Algorithm::Sha512, true),
             "PBKDF2" | "PBKDF2-SHA1" => PbkdfHash::parse_text(Algorithm::Sha1, data).map(Self::Pbkdf),
             "PBKDF2-SHA256" => PbkdfHash::parse_text(Algorithm::Sha256, data).map(Self::Pbkdf),
             "PBKDF2-SHA512" => PbkdfHash::parse_text(Algorithm::Sha512, data).map(Self::Pbkdf),
@@ -128,15 +125,19 @@ impl<'a> Stored<'a> {
         }
     }
 
-    fn verify(&self, clear: &[u8]) -> Verdict {
+    fn verify(&self, clear: &[u8], workspace: &mut Workspace) -> Verdict {
         debug_assert!(clear.len() <= MAX_CLEAR_BYTES);
         match self {
             Self::Clear(stored) => compare(stored, clear),
             Self::Digest(hash) => hash.verify(clear),
             Self::Pbkdf(hash) => hash.verify(clear),
-            Self::Argon(hash) => hash.verify(clear),
+            Self::Argon(hash) => hash.verify(clear, workspace),
             Self::Scram(secret) => secret.verify(clear),
-            Self::Crypt(hash) => hash.verify(clear),
+            Self::Crypt(hash) => {
+                // yescrypt allocates its own memory, and the caller has no budget for both.
+                workspace.release_if(hash.memory_kib() > 0);
+                hash.verify(clear)
+            }
         }
     }
 
@@ -164,6 +165,21 @@ impl<'a> Stored<'a> {
             Self::Pbkdf(_) | Self::Argon(_) | Self::Scram(_) | Self::Crypt(_) => true,
         }
     }
+}
+
+/// Returns the algorithm of a scheme that is a single digest, and whether it has a salt.
+fn digest_scheme(scheme: &str) -> Option<(Algorithm, bool)> {
+    const SCHEMES: [(&str, &str, Algorithm); 5] = [
+        ("SHA", "SSHA", Algorithm::Sha1),
+        ("MD5", "SMD5", Algorithm::Md5),
+        ("SHA256", "SSHA256", Algorithm::Sha256),
+        ("SHA384", "SSHA384", Algorithm::Sha384),
+        ("SHA512", "SSHA512", Algorithm::Sha512),
+    ];
+    SCHEMES.into_iter().find_map(|(plain, salted, algorithm)| {
+        let is_salted = scheme.eq_ignore_ascii_case(salted);
+        (is_salted || scheme.eq_ignore_ascii_case(plain)).then_some((algorithm, is_salted))
+    })
 }
 
 /// Splits `{scheme}data`. Returns `None` for a value without a scheme, which is cleartext.

@@ -67,8 +67,22 @@ impl Hash for NameRef<'_> {
 
 impl Equivalent<Name> for NameRef<'_> {
     fn equivalent(&self, name: &Name) -> bool {
-        self.0.eq_ignore_ascii_case(&name.0)
+        let (given, lower) = (self.0, &*name.0);
+        let is_same = |(given, lower): (&[u8; 8], &[u8; 8])| lower_case(*given) == u64::from_ne_bytes(*lower);
+        match given.last_chunk().zip(lower.last_chunk()) {
+            _ if given.len() != lower.len() => false,
+            Some(last) => is_same(last) && given.as_chunks().0.iter().zip(lower.as_chunks().0).all(is_same),
+            None => given.iter().zip(lower).all(|(given, lower)| given.to_ascii_lowercase() == *lower),
+        }
     }
+}
+
+/// Converts eight bytes at once.
+fn lower_case(bytes: [u8; 8]) -> u64 {
+    let (word, each) = (u64::from_ne_bytes(bytes), |byte: u8| u64::from_ne_bytes([byte; 8]));
+    // The sum for a byte has its high bit set if the low seven bits are at least `first`.
+    let at_least = |first: u8| (word & each(0x7f)) + each(0x80 - first);
+    word | (at_least(b'A') & !at_least(b'Z' + 1) & !word & each(0x80)) >> 2
 }
 
 /// A multiplicative hash. Only administrators insert keys, so clients cannot flood the table.
@@ -86,5 +100,13 @@ impl Hasher for NameHasher {
 
     fn write_u64(&mut self, word: u64) {
         self.0 = (self.0.rotate_left(5) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+}
+
+#[test]
+fn words_are_converted_like_single_bytes() {
+    for (a, b) in (0..=u8::MAX).flat_map(|a| (0..=u8::MAX).map(move |b| (a, b))) {
+        let bytes = [a, b, a, a, b, b, a, b];
+        assert_eq!(lower_case(bytes).to_ne_bytes(), bytes.map(|byte| byte.to_ascii_lowercase()));
     }
 }

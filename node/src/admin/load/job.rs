@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bindery_ctl::load::CLEAR_PASSWORDS_DEFAULT_MAX;
-use bindery_directory::ReadLevel;
 use bindery_directory::command::ExistingMode;
+use bindery_directory::{DirectoryError, ReadLevel};
 use bindery_model::password::Scheme;
 use bindery_proto::admin::{ClearPasswords, Existing, LoadBegin};
 use tonic::Status;
@@ -49,8 +49,8 @@ impl Job {
         Ok(())
     }
 
-    /// Returns whether the directory is empty, which a bulk load requires.
-    pub async fn suits_bulk(&self) -> Result<bool, Status> {
+    /// Returns what the directory holds, which decides whether a bulk load is possible.
+    pub async fn content(&self) -> Result<Content, Status> {
         self.wait_for_directory().await?;
         // A lagging node would check the input against an outdated schema and old entries.
         if !self.options.dry_run {
@@ -58,8 +58,23 @@ impl Job {
         }
         let read = self.shared.parts.reads.read(ReadLevel::Prefer, 0).await;
         let view = read.map(|read| read.view).map_err(|error| Status::unavailable(format!("not applied: {error}")))?;
-        view.has_entries().map(|entries| !entries).map_err(|error| Status::internal(error.to_string()))
+        let failed = |error: DirectoryError| Status::internal(error.to_string());
+        let only_adds = !self.options.dry_run && self.options.existing != ExistingMode::Replace;
+        Ok(match view.has_entries().map_err(failed)? {
+            false => Content::Empty,
+            true if only_adds && view.is_skeleton().map_err(failed)? => Content::Skeleton,
+            true => Content::Entries,
+        })
     }
+}
+
+/// What a directory holds before a load.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Content {
+    Empty,
+    /// A few entries that a bulk load can keep.
+    Skeleton,
+    Entries,
 }
 
 /// The options from the client's request and the node's settings.

@@ -1,8 +1,8 @@
 //! Loads LDIF. Every stage is bounded, so memory use does not depend on the size of the input.
 //!
-//! [`start`] creates a `job` and chooses a strategy: `initial` bulk-loads an empty directory, and
-//! `incremental` adds to one that has entries. Both read the input with `receive` and `parse`, and
-//! report to the client with `progress` and `notes`.
+//! [`start`] creates a `job` and chooses a strategy: `initial` bulk-loads an empty directory or a
+//! skeleton, and `incremental` adds to any other. Both read the input with `receive` and `parse`,
+//! and report to the client with `progress` and `notes`.
 
 mod incremental;
 mod initial;
@@ -16,6 +16,7 @@ mod receive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bindery_directory::command::LoadTerms;
 use bindery_proto::admin::{LoadReply, LoadRequest, load_reply, load_request};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
@@ -24,9 +25,10 @@ use tonic::{Status, Streaming};
 
 use super::shared::Shared;
 use crate::host::process;
-use job::{Job, Options};
+use job::{Content, Job, Options};
 use progress::{Counters, End, show_progress};
 use rebase::Rebase;
+use receive::Chunks;
 
 /// How long a new load waits for the previous one, which takes a moment to stop after its client
 /// disconnects.
@@ -71,6 +73,15 @@ pub async fn start(
     Ok(ReceiverStream::new(stream))
 }
 
+/// Begins a bulk load if the directory and the input suit one.
+async fn begin_bulk(job: &Job, input: &mut Chunks) -> Result<Option<LoadTerms>, Status> {
+    match job.content().await? {
+        Content::Entries => Ok(None),
+        Content::Skeleton if !input.is_large().await => Ok(None),
+        content => initial::begin(job, content).await,
+    }
+}
+
 async fn run(job: Job, requests: Streaming<LoadRequest>, _permit: OwnedSemaphorePermit) {
     let started = Instant::now();
     let cpu_ms = process::cpu_ms();
@@ -78,9 +89,10 @@ async fn run(job: Job, requests: Streaming<LoadRequest>, _permit: OwnedSemaphore
     let progress = tokio::spawn(show_progress(counters.clone(), replies.clone()));
     let (chunks, input) = mpsc::channel(CHUNK_QUEUE_LEN);
     let receiving = tokio::spawn(receive::run(requests, chunks, options.mirror));
-    let (ended, bulk) = match job.suits_bulk().await {
-        Ok(true) => (initial::run(&job, input, receiving.abort_handle()).await, true),
-        Ok(false) => (incremental::run(&job, input).await, false),
+    let mut input = Chunks::new(input);
+    let (ended, bulk) = match begin_bulk(&job, &mut input).await {
+        Ok(Some(terms)) => (initial::run(&job, terms, input, receiving.abort_handle()).await, true),
+        Ok(None) => (incremental::run(&job, input).await, false),
         Err(status) => (Err(status), false),
     };
     // Discard any input that is still in flight.

@@ -1,5 +1,6 @@
 //! Receives chunks from the client, and presents them to the parser as a byte stream.
 
+use std::collections::VecDeque;
 use std::io::{self, BufRead, Read};
 use std::time::Duration;
 
@@ -14,6 +15,12 @@ use super::progress::Counters;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The largest chunk that the protocol allows.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
+/// A smaller input takes less than a second in batches, which blocks no other write.
+const LARGE_BYTES: usize = 4 << 20;
+/// Bounds the memory for reading ahead, however small the chunks are.
+const AHEAD_CHUNKS_MAX: usize = 4096;
+
+const CUT_OFF: &str = "the input was cut off";
 
 /// A piece of the input, its end, or the reason why it broke off.
 pub enum Chunk {
@@ -30,7 +37,7 @@ pub async fn run(mut requests: Streaming<LoadRequest>, chunks: mpsc::Sender<Chun
         let chunk = match tokio::time::timeout(IDLE_TIMEOUT, requests.message()).await {
             Err(_) => Chunk::Broken(format!("no input arrived for {} minutes", IDLE_TIMEOUT.as_secs() / 60)),
             Ok(Err(status)) => Chunk::Broken(format!("the client disconnected: {}", status.message())),
-            Ok(Ok(None)) => Chunk::Broken("the input was cut off".to_owned()),
+            Ok(Ok(None)) => Chunk::Broken(CUT_OFF.to_owned()),
             Ok(Ok(Some(request))) => match request.message {
                 Some(load_request::Message::Data(data)) if data.len() <= CHUNK_BYTES_MAX => {
                     is_in_line = data.last().map_or(is_in_line, |last| *last != b'\n');
@@ -53,17 +60,41 @@ pub async fn run(mut requests: Streaming<LoadRequest>, chunks: mpsc::Sender<Chun
     }
 }
 
+/// The chunks of one input.
+pub struct Chunks {
+    /// Those that [`Chunks::is_large`] has taken from the channel.
+    ahead: VecDeque<Chunk>,
+    rest: mpsc::Receiver<Chunk>,
+}
+
+impl Chunks {
+    pub fn new(rest: mpsc::Receiver<Chunk>) -> Chunks {
+        Chunks { ahead: VecDeque::new(), rest }
+    }
+
+    /// Reads ahead until it knows whether the input has at least [`LARGE_BYTES`].
+    pub async fn is_large(&mut self) -> bool {
+        let mut bytes = 0;
+        while bytes < LARGE_BYTES && self.ahead.len() < AHEAD_CHUNKS_MAX {
+            self.ahead.extend(self.rest.recv().await.or(Some(Chunk::Broken(CUT_OFF.to_owned()))));
+            let Some(Chunk::Data(data)) = self.ahead.back() else { return false };
+            bytes += data.len();
+        }
+        bytes >= LARGE_BYTES
+    }
+}
+
 /// A blocking reader over the chunks. It reports truncated input as an error, never as end of
 /// file.
 pub struct Input<'a> {
-    chunks: mpsc::Receiver<Chunk>,
+    chunks: Chunks,
     present: Bytes,
     ended: bool,
     counters: &'a Counters,
 }
 
 impl Input<'_> {
-    pub fn new(chunks: mpsc::Receiver<Chunk>, counters: &Counters) -> Input<'_> {
+    pub fn new(chunks: Chunks, counters: &Counters) -> Input<'_> {
         Input { chunks, present: Bytes::new(), ended: false, counters }
     }
 }
@@ -81,11 +112,11 @@ impl Read for Input<'_> {
 impl BufRead for Input<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.present.is_empty() && !self.ended {
-            match self.chunks.blocking_recv() {
+            match self.chunks.ahead.pop_front().or_else(|| self.chunks.rest.blocking_recv()) {
                 Some(Chunk::Data(data)) => self.present = data,
                 Some(Chunk::End) => self.ended = true,
                 Some(Chunk::Broken(why)) => return Err(io::Error::new(io::ErrorKind::UnexpectedEof, why)),
-                None => return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the input was cut off")),
+                None => return Err(io::Error::new(io::ErrorKind::UnexpectedEof, CUT_OFF)),
             }
         }
         Ok(&self.present)
@@ -109,7 +140,7 @@ mod tests {
         drop(sender);
         let counters = Counters::default();
         let mut bytes = Vec::new();
-        let result = Input::new(receiver, &counters).read_to_end(&mut bytes);
+        let result = Input::new(Chunks::new(receiver), &counters).read_to_end(&mut bytes);
         (result, bytes, Counters::get(&counters.bytes_read))
     }
 

@@ -6,7 +6,7 @@ use bindery_wire::oid::control;
 use bindery_wire::request::{Authentication, BindRequest};
 
 use super::login::{self, Proof};
-use super::request::dn_text;
+use super::request::dn_str;
 use super::{proxied, sasl};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
@@ -56,5 +56,5 @@ async fn authenticate(
         (false, false) => {}
     }
     connection.link.check_password(connection.server.insecure)?;
-    login::log_in(connection, &dn_text(request.name)?, Proof::Password(password), controls).await
+    login::log_in(connection, dn_str(request.name)?, Proof::Password(password), controls).await
 }

@@ -226,6 +226,7 @@ impl Follower {
             }
             Ok(Halt::CaughtUp)
         });
+        drop(selection);
         query.count(sent);
         halt
     }

@@ -58,7 +58,10 @@ pub(super) async fn log_in(
     }
     let (target, rehashes) = {
         let view = connection.view(controls).await?;
-        (view.bind_target(name)?, view.settings().in_force().rehashes)
+        (
+            view.bind_target_reusing(name, std::mem::take(&mut connection.last_bind))?,
+            view.settings().in_force().rehashes,
+        )
     };
     let verdict = try_password(connection, name, target.as_ref(), proof, PasswordEvent::Login).await?;
     if let (Some(target), Proof::Password(password)) = (target.as_ref().filter(|_| rehashes && verdict.admitted), proof)
@@ -71,7 +74,13 @@ pub(super) async fn log_in(
         && (target.as_ref().and_then(|target| target.account.as_ref()?.policy_id).is_some()
             || (!verdict.admitted && latest().password_policy(None).is_ok_and(|policy| policy.is_some())));
     let answer = Answer::bound(&verdict, || latest().settings().in_force().reveals_lockout).governed(governed);
-    connection.identity = target.filter(|_| verdict.admitted).map_or(Identity::Anonymous, |target| target.identity);
+    connection.identity = Identity::Anonymous;
+    if let Some(BindTarget { identity, passwords, .. }) = target.filter(|_| verdict.admitted) {
+        connection.identity = identity;
+        if matches!(&passwords[..], [only] if only.capacity() <= limits::REUSED_BYTES) {
+            connection.last_bind.passwords = passwords;
+        }
+    }
     connection.must_change = verdict.must_change;
     Ok(answer)
 }

@@ -28,10 +28,10 @@ pub async fn assume(
 }
 
 /// Tells nothing about the other identity, not even whether it exists.
+pub(super) const DENIED: &str = "you may not act as this identity: see authzTo, authzFrom and the setting authz.policy";
+
 fn denied() -> Answer {
-    Answer::authorization_denied(
-        "you may not act as this identity: see authzTo, authzFrom and the setting authz.policy",
-    )
+    Answer::authorization_denied(DENIED)
 }
 
 /// Returns the identity that `authz_id` names, if the client may act as it.

@@ -8,6 +8,7 @@ use bindery_directory::{
 };
 use bindery_model::filter::Filter;
 use bindery_wire::{entry, response};
+use smallvec::SmallVec;
 
 use crate::ldap::connection::Connection;
 use crate::ldap::respond::Answer;
@@ -95,7 +96,7 @@ impl Query {
         self.deadline.is_some_and(|deadline| now >= deadline)
     }
 
-    pub(super) fn selection(&self) -> Vec<&[u8]> {
+    pub(super) fn selection(&self) -> SmallVec<[&[u8]; 32]> {
         self.selection.iter().map(Vec::as_slice).collect()
     }
 
@@ -162,6 +163,7 @@ impl Query {
             Some(sorter) => sorter.search(view, &request, &connection.identity, &mut check, &mut sink),
             None => view.search(&request, &connection.identity, &mut check, &mut sink),
         };
+        drop(selection);
         self.sorter = sorter;
         self.count(sent);
         let summary = summary?;

@@ -7,7 +7,12 @@ use crate::limits;
 
 /// Decodes a DN, which must be UTF-8 (RFC 4511 4.1.3).
 pub fn dn_text(bytes: &[u8]) -> Result<String, Answer> {
-    std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| Answer::invalid_dn("the DN is not UTF-8"))
+    dn_str(bytes).map(str::to_owned)
+}
+
+/// Works like [`dn_text`], without a copy.
+pub fn dn_str(bytes: &[u8]) -> Result<&str, Answer> {
+    std::str::from_utf8(bytes).map_err(|_| Answer::invalid_dn("the DN is not UTF-8"))
 }
 
 /// Decodes an attribute description. Invalid UTF-8 becomes the replacement character, which
@@ -27,7 +32,7 @@ pub fn require_here(connection: &Connection, dn: &[u8], controls: &RequestContro
     if controls.manage_dsa_it {
         return Ok(());
     }
-    match connection.latest().referral(&dn_text(dn)?, &connection.identity)? {
+    match connection.latest().referral(dn_str(dn)?, &connection.identity)? {
         None => Ok(()),
         Some(uris) => Err(Answer::referral(uris)),
     }

@@ -134,11 +134,7 @@ async fn act_as(connection: &mut Connection, authz_id: &str, controls: &RequestC
         authz_id.split_once(':').is_some_and(|(kind, _)| ["dn", "u"].iter().any(|own| kind.eq_ignore_ascii_case(own)));
     // Many clients repeat the bare user name here.
     let authz_id = if has_prefix { authz_id.to_owned() } else { format!("u:{authz_id}") };
-    let denied = || {
-        Answer::insufficient_access(
-            "you may not act as this identity: see authzTo, authzFrom and the setting authz.policy",
-        )
-    };
+    let denied = || Answer::insufficient_access(proxied::DENIED);
     let other = proxied::authorized(connection, &view, &authz_id)
         .map_err(|answer| if answer.code() == ResultCode::AUTHORIZATION_DENIED { denied() } else { answer })?;
     if other.dn() != connection.identity.dn() {

@@ -1,8 +1,10 @@
 //! Search (RFC 4511 4.5), in slices.
 
+use std::mem::{replace, take};
 use std::time::{Duration, Instant};
 
 use bindery_directory::{Deref, OpError, PlanMemo, ReadLevel, ReadView, Scope, SearchItem, SearchOutcome};
+use bindery_model::filter::Filter;
 use bindery_wire::control::Control;
 use bindery_wire::control::paged_results::PagedResults;
 use bindery_wire::oid::control;
@@ -13,7 +15,7 @@ use super::entry_controls::{self, Usability};
 use super::follow::Follower;
 use super::paging::{Page, Resume};
 use super::query::{Query, Slice, Sliced, write_item};
-use super::request::dn_text;
+use super::request::dn_str;
 use super::root_dse;
 use super::sorting::Sorting;
 use crate::ldap::advice;
@@ -44,16 +46,25 @@ pub struct RunningSearch {
     usability: Option<Box<Usability>>,
 }
 
-/// Validates a search request and determines its view and limits.
+/// Validates a search request and determines its view and limits. Reuses the memory of `last`.
 pub async fn start(
     connection: &mut Connection,
     message_id: i32,
     request: &WireRequest<'_>,
     controls: &RequestControls,
+    last: &mut Option<Box<RunningSearch>>,
 ) -> Result<Started, Answer> {
-    let filter = convert::filter(&request.filter);
     let view = connection.view(controls).await?;
-    let base = dn_text(request.base)?;
+    let (mut base, filter, mut selection) = match last.as_mut().map(|last| &mut last.query) {
+        Some(Query { base, filter, selection, .. }) => {
+            let filter = convert::filter_reusing(&request.filter, replace(filter, Filter::And(Vec::new())));
+            (take(base), filter, take(selection))
+        }
+        None => (String::new(), convert::filter(&request.filter), Vec::new()),
+    };
+    dn_str(request.base)?.clone_into(&mut base);
+    selection.resize_with(request.attributes.len(), Vec::new);
+    request.attributes.iter().zip(&mut selection).for_each(|(given, copy)| given.clone_into(copy));
     let rare = controls.rare();
     match &rare.assertion {
         Some(filter) if base.is_empty() => {
@@ -104,7 +115,7 @@ pub async fn start(
             WireScope::SubordinateSubtree => Scope::Subordinates,
         },
         filter,
-        selection: request.attributes.iter().map(<[u8]>::to_vec).collect(),
+        selection,
         types_only: request.types_only,
         manage_dsa_it: controls.manage_dsa_it,
         aliases: match request.deref_aliases {
@@ -125,15 +136,14 @@ pub async fn start(
             Box::new(Usability { identity: connection.identity.clone(), now_us: connection.server.accounts.now_us() })
         });
         let (copy_used, view) = (connection.copy_used(controls), Some(view));
-        return Ok(Started::Search(Box::new(RunningSearch {
-            query,
-            view,
-            view_taken: now,
-            copy_used,
-            page,
-            sorting,
-            usability,
-        })));
+        let search = RunningSearch { query, view, view_taken: now, copy_used, page, sorting, usability };
+        return Ok(Started::Search(match last.take() {
+            Some(mut place) => {
+                *place = search;
+                place
+            }
+            None => Box::new(search),
+        }));
     };
     if page.is_some() || rare.needs_plain_search || connection.long_search.is_some() {
         return Err(Answer::unwilling(
@@ -194,7 +204,7 @@ impl Sliced for RunningSearch {
                     connection.server.held.park(connection.number(), cookie, sorter);
                 }
                 self.query.memo.forget_filter();
-                connection.paged_memo = cookie.clone().map(|cookie| (cookie, std::mem::take(&mut self.query.memo)));
+                connection.paged_memo = cookie.clone().map(|cookie| (cookie, take(&mut self.query.memo)));
                 self.finish(connection, &Answer::success(), cookie)
             }
             Ok(SearchOutcome::SizeLimit) => self.finish(connection, &Answer::size_limit(), None),
@@ -209,6 +219,24 @@ impl Sliced for RunningSearch {
 }
 
 impl RunningSearch {
+    /// Returns a finished search for the next one to reuse, unless it holds much memory.
+    pub fn into_spare(mut self: Box<Self>) -> Option<Box<RunningSearch>> {
+        let Query { base, filter, selection, memo, matched_values, dereference, sorter, .. } = &mut self.query;
+        let filter_bytes = match filter {
+            Filter::Equality { description, value } => description.capacity() + value.capacity(),
+            Filter::Present { description } => description.capacity(),
+            _ => {
+                *filter = Filter::And(Vec::new());
+                0
+            }
+        };
+        let names: usize = selection.iter().map(Vec::capacity).sum();
+        let bytes = base.capacity() + filter_bytes + names + selection.capacity() * size_of::<Vec<u8>>();
+        (*memo, *matched_values, *dereference, *sorter) = Default::default();
+        (self.view, self.page, self.sorting, self.usability) = Default::default();
+        (bytes <= limits::REUSED_BYTES).then_some(self)
+    }
+
     fn run(&mut self, connection: &mut Connection, began: Instant) -> Result<SearchOutcome, OpError> {
         let (message_id, before) = (self.query.message_id, self.query.cost.entries);
         let page_size = self.page.as_ref().map(|page| page.left);
@@ -249,6 +277,7 @@ impl RunningSearch {
             &connection.identity,
             &mut sink,
         );
+        drop(selection);
         self.query.count(sent);
         let cookie = self.page.is_some().then(Vec::new);
         match outcome {

@@ -23,15 +23,41 @@ use super::large::{LargePermit, RECEIVED_COPIES};
 use super::link::Link;
 use super::op::follow::Follower;
 use super::op::query::{Slice, Sliced};
-use super::op::search::Started;
+use super::op::search::{RunningSearch, Started};
 use super::respond::{self, Answer};
 use super::server::Server;
 use crate::limits;
 use crate::net::transport::Transport;
 use crate::observe::activity::operations::Operation;
 
-/// See [`Session::lookahead_bytes`].
-const LOOKAHEAD_BYTES: usize = 32 << 10;
+/// The limits on the buffers of a session.
+struct Buffers {
+    /// Whether the connection has a share of the memory for buffers: see `ldap::slots`.
+    has_share: bool,
+    /// The largest request that the session receives without a permit.
+    free_bytes: usize,
+    /// How much input the session buffers during a search. The rest stays in the socket.
+    lookahead_bytes: usize,
+    /// The largest buffers that it keeps between requests.
+    kept_input_bytes: usize,
+    kept_output_bytes: usize,
+}
+
+const AMPLE: Buffers = Buffers {
+    has_share: true,
+    free_bytes: limits::MESSAGE_BYTES_FREE,
+    lookahead_bytes: 32 << 10,
+    kept_input_bytes: 16 * limits::READ_BUFFER_BYTES,
+    kept_output_bytes: 2 * limits::WRITE_BUFFER_BYTES,
+};
+
+const LEAN: Buffers = Buffers {
+    has_share: false,
+    free_bytes: limits::READ_BUFFER_BYTES,
+    lookahead_bytes: limits::READ_BUFFER_BYTES / 2,
+    kept_input_bytes: limits::READ_BUFFER_BYTES,
+    kept_output_bytes: limits::READ_BUFFER_BYTES,
+};
 
 /// The reason why a session ends without a further response.
 enum End {
@@ -66,8 +92,9 @@ pub struct Session {
     followers: Vec<Follower>,
     /// When the followers last saw a change or checked the quorum.
     checked: Instant,
-    /// The connection has no share of the memory for buffers: see `ldap::slots`.
-    is_lean: bool,
+    buffers: &'static Buffers,
+    /// What the next search can reuse, while the client is active.
+    last_search: Option<Box<RunningSearch>>,
     /// Runs while the client is active, so that a request arms no timer of its own.
     tick: Option<Pin<Box<Sleep>>>,
     /// Input has arrived since the tick was set.
@@ -77,10 +104,10 @@ pub struct Session {
 impl Session {
     /// Creates an anonymous session.
     pub fn new(server: Arc<Server>, stream: Transport, link: Link, is_lean: bool) -> Session {
-        Session::over(stream, Connection::new(server, link), is_lean)
+        Session::over(stream, Connection::new(server, link), if is_lean { &LEAN } else { &AMPLE })
     }
 
-    fn over(stream: Transport, connection: Connection, is_lean: bool) -> Session {
+    fn over(stream: Transport, connection: Connection, buffers: &'static Buffers) -> Session {
         Session {
             stream,
             input: Vec::new(),
@@ -88,7 +115,8 @@ impl Session {
             incoming: None,
             followers: Vec::new(),
             checked: Instant::now(),
-            is_lean,
+            buffers,
+            last_search: None,
             tick: None,
             is_active: false,
             connection,
@@ -139,14 +167,14 @@ impl Session {
     /// Upgrades the connection to TLS (RFC 4511 4.14). The client keeps its identity, a choice
     /// that RFC 4513 3.1.2 leaves to the server.
     async fn start_tls(self) -> Option<Session> {
-        let Session { stream, mut connection, is_lean, .. } = self;
+        let Session { stream, mut connection, buffers, .. } = self;
         let (Transport::Tcp(stream), Some(tls)) = (stream, &connection.server.tls) else { return None };
         match tls.accept(stream).await {
             Ok((stream, channel)) => {
                 connection.link.tls = Some(Box::new(channel));
                 // A login must not begin outside TLS and end inside.
                 connection.scram = None;
-                Some(Session::over(Transport::Tls(Box::new(stream)), connection, is_lean))
+                Some(Session::over(Transport::Tls(Box::new(stream)), connection, buffers))
             }
             Err(error) => {
                 connection.log_closing(format_args!("StartTLS: {error}"));
@@ -180,7 +208,7 @@ impl Session {
         loop {
             // A client that pipelines searches can keep this loop running for ever, so discard
             // served requests here too.
-            if self.start >= self.lookahead_bytes() {
+            if self.start >= self.buffers.lookahead_bytes {
                 self.forget_served();
             }
             let frame = frame::next_message(&self.input[self.start..], self.connection.message_bytes_max());
@@ -206,10 +234,10 @@ impl Session {
             if !self.followers.is_empty() {
                 self.interrupt_followers(message);
             }
-            let step = dispatch::serve(&mut self.connection, message).await;
+            let step = dispatch::serve(&mut self.connection, message, &mut self.last_search).await;
             self.start = end;
             self.input = buffer;
-            let permit = if length > self.free_bytes() { self.forget_large_request() } else { None };
+            let permit = if length > self.buffers.free_bytes { self.forget_large_request() } else { None };
             // A response may need a permit too, and waiting for one while holding another could
             // deadlock.
             let permit = permit.filter(|_| matches!(step, Step::Write(_)));
@@ -221,6 +249,7 @@ impl Session {
                 }
                 Step::Search(Started::Search(mut search)) => {
                     self.run_search(&mut *search).await?;
+                    self.last_search = search.into_spare();
                 }
                 Step::Search(Started::Follower(follower)) => Box::pin(self.follow(*follower)).await?,
                 Step::Unbind => return Err(End::Closed),
@@ -274,7 +303,7 @@ impl Session {
     /// Otherwise they could wait for the memory that it holds, or cost it its place in the queue.
     fn can_follow(&self) -> bool {
         let size = || frame::message_size(&self.input[self.start..], self.connection.message_bytes_max());
-        !self.followers.is_empty() && size().ok().flatten().unwrap_or(0) <= self.free_bytes()
+        !self.followers.is_empty() && size().ok().flatten().unwrap_or(0) <= self.buffers.free_bytes
     }
 
     /// Runs a follower until it waits for changes, and then keeps it.
@@ -312,16 +341,6 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the size of the largest request that the session receives without a permit.
-    fn free_bytes(&self) -> usize {
-        if self.is_lean { limits::READ_BUFFER_BYTES } else { limits::MESSAGE_BYTES_FREE }
-    }
-
-    /// Returns how much input the session buffers during a search. The rest stays in the socket.
-    fn lookahead_bytes(&self) -> usize {
-        if self.is_lean { limits::READ_BUFFER_BYTES / 2 } else { LOOKAHEAD_BYTES }
-    }
-
     /// Returns the output size at which the session flushes.
     fn flush_threshold(&self) -> usize {
         limits::WRITE_BUFFER_BYTES.min(self.connection.server.unsent.share())
@@ -347,7 +366,10 @@ impl Session {
             });
             match write.as_mut().now_or_never() {
                 Some(written) => Some(written),
-                None if self.is_lean && is_unbudgeted && !self.connection.server.unsent.has_room(output.capacity()) => {
+                None if !self.buffers.has_share
+                    && is_unbudgeted
+                    && !self.connection.server.unsent.has_room(output.capacity()) =>
+                {
                     None
                 }
                 None => {
@@ -365,7 +387,7 @@ impl Session {
                 return Err(End::Stalled);
             }
         }
-        if output.capacity() <= if self.is_lean { limits::READ_BUFFER_BYTES } else { 2 * limits::WRITE_BUFFER_BYTES } {
+        if output.capacity() <= self.buffers.kept_output_bytes {
             output.clear();
             self.connection.output = output;
         }
@@ -389,9 +411,7 @@ impl Session {
     /// Waits for more input. The buffer grows to hold at most one message of the maximum size.
     async fn read_more(&mut self) -> Result<(), End> {
         self.forget_served();
-        if self.input.is_empty()
-            && self.input.capacity() > if self.is_lean { 1 } else { 16 } * limits::READ_BUFFER_BYTES
-        {
+        if self.input.is_empty() && self.input.capacity() > self.buffers.kept_input_bytes {
             self.input = Vec::new();
         }
         self.connection.forget_view();
@@ -434,7 +454,7 @@ impl Session {
                 break;
             }
         }
-        self.connection.output = Vec::new();
+        (self.connection.output, self.connection.last_bind, self.last_search) = Default::default();
         if self.input.is_empty() {
             self.input = Vec::with_capacity(limits::IDLE_BUFFER_BYTES);
         }
@@ -449,9 +469,9 @@ impl Session {
         // Ignore framing errors here, because `serve_received` reports them.
         let max = self.connection.message_bytes_max();
         let size = frame::message_size(&self.input, max).ok().flatten().unwrap_or(0);
-        if size <= self.free_bytes() {
+        if size <= self.buffers.free_bytes {
             self.incoming = None;
-            if self.is_lean {
+            if !self.buffers.has_share {
                 // The incomplete request is all that the buffer holds, and it fits.
                 self.input.reserve_exact(limits::READ_BUFFER_BYTES.saturating_sub(self.input.len()));
             } else if self.input.capacity() - self.input.len() < limits::READ_BUFFER_BYTES {

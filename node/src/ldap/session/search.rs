@@ -85,7 +85,7 @@ impl Session {
 
     /// Reads any available input without blocking.
     fn read_ahead(&mut self) -> Result<(), End> {
-        if self.input.len() - self.start >= self.lookahead_bytes() {
+        if self.input.len() - self.start >= self.buffers.lookahead_bytes {
             return if self.stream.is_closed() { Err(End::Closed) } else { Ok(()) };
         }
         self.input.reserve(limits::READ_BUFFER_BYTES);

@@ -240,6 +240,7 @@ pub fn fill(setting: Setting, folder: &Path) -> Result<Outcome, StoreError> {
         arena_bytes: (arena_bytes as usize).max(StoreOptions::MIN_ARENA_BYTES),
         allocator: setting.memory.allocator(),
         trickle: setting.trickle.option(),
+        ..StoreOptions::default()
     };
     let store = Store::open(Arc::new(OsFiles), &folder.join("store"), options)?;
     let start = Instant::now();

@@ -286,6 +286,10 @@ impl Cache {
         u64::from(self.inner.lock().dirty_frames)
     }
 
+    pub fn free_frames(&self) -> u64 {
+        u64::from(self.inner.lock().allocator.free_frames())
+    }
+
     pub fn frame_count(&self) -> u64 {
         u64::from(self.frame_count)
     }

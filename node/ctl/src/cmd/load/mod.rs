@@ -33,8 +33,8 @@ const CHUNKS_AHEAD: usize = 32;
 /// Load LDIF into the running cluster
 ///
 /// An empty directory is filled on all nodes in parallel, and the data becomes visible once it is
-/// complete. Otherwise, entries are added in batches, while clients keep working. That takes
-/// several times longer.
+/// complete. So is one with a few entries and no accounts, if the input is large. Otherwise,
+/// entries are added in batches, while clients keep working. That takes several times longer.
 ///
 /// Entries may come in any order, and the file may be compressed with gzip, zstd, xz or bzip2.
 /// The whole input is checked before anything is added. Errors name the line and the DN.

@@ -1,6 +1,9 @@
 //! The commands that begin, renew, abort and commit a bulk load.
 //!
 //! A load holds a lease that blocks conflicting changes. The loaded records never enter the log.
+//!
+//! The directory must be empty or a *skeleton*: a few entries, such as the suffix and some units,
+//! that no user can log in to. Blocking the writes of a directory in use would break its clients.
 
 use crate::access::Identity;
 use crate::change::batch::{Batch, NOT_BOOTSTRAPPED};
@@ -9,13 +12,14 @@ use crate::command::{
     Command, Digest, Done, LoadAbort, LoadBegin, LoadBegun, LoadCommit, LoadRenew, LoadTerms, Operation,
 };
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
-use crate::settings::UNIQUE;
+use crate::settings::{Configuration, UNIQUE};
 use crate::state::counters::LoadUnderWay;
 use crate::state::view::ReadView;
 use crate::tree::dit;
 use crate::tree::position::LogPosition;
 use crate::tree::records::Records;
-use crate::tree::tables::ROOT_ID;
+use crate::tree::stored;
+use crate::tree::tables::{self, FIRST_ENTRY_ID, ID2ENTRY, ROOT_ID};
 
 /// The longest lease. It bounds how long a crashed loader can block other writers.
 const LEASE_MAX_US: u64 = 10 * 60 * 1_000_000;
@@ -23,9 +27,23 @@ const LEASE_MAX_US: u64 = 10 * 60 * 1_000_000;
 /// The maximum length of the loading node's name.
 const LOADER_BYTES_MAX: usize = 255;
 
+/// The feature level from which a load can keep a skeleton.
+const SKELETON_LEVEL: u32 = 5;
+/// The most entries in a skeleton. The loading node holds them in memory.
+const SKELETON_ENTRIES_MAX: usize = 100;
+/// A load needs a few bits for every id that the skeleton has ever used.
+const SKELETON_IDS_MAX: u64 = 1 << 20;
+
 /// Builds the command that begins a load on node `loader`, with a lease of `lease_us`.
 pub fn prepare_begin(loader: &str, lease_us: u64) -> Command {
-    Command::new(&Identity::Admin, Operation::LoadBegin(LoadBegin { lease_us, loader: loader.to_owned() }))
+    let begin = LoadBegin { lease_us, loader: loader.to_owned(), keeps_skeleton: false };
+    Command::new(&Identity::Admin, Operation::LoadBegin(begin))
+}
+
+/// Works like [`prepare_begin`] for a directory that may be a skeleton.
+pub fn prepare_begin_in_skeleton(loader: &str, lease_us: u64) -> Command {
+    let begin = LoadBegin { lease_us, loader: loader.to_owned(), keeps_skeleton: true };
+    Command { level: SKELETON_LEVEL, ..Command::new(&Identity::Admin, Operation::LoadBegin(begin)) }
 }
 
 /// Builds the command that extends the lease of `load` to `lease_us` after the command's time.
@@ -52,6 +70,7 @@ pub fn terms(done: &Done) -> Option<LoadTerms> {
         time_us: begun.time_us,
         random: begun.random.as_slice().try_into().ok()?,
         first_id: begun.first_id,
+        first_ordinal: begun.first_ordinal,
     })
 }
 
@@ -60,6 +79,29 @@ impl ReadView {
     pub fn has_entries(&self) -> Result<bool, DirectoryError> {
         has_entries(self.store())
     }
+
+    /// Returns whether a bulk load could keep the directory's entries.
+    pub fn is_skeleton(&self) -> Result<bool, DirectoryError> {
+        Ok(self.repairs.is_empty() && is_skeleton(self.store(), &self.config)?)
+    }
+}
+
+fn is_skeleton(records: &impl Records, config: &Configuration) -> Result<bool, DirectoryError> {
+    // A bulk load does not apply a password policy to the passwords that it hashes.
+    let marks = ["userPassword", "pwdAttribute"].map(|name| config.schema.attribute_id(name.as_bytes()));
+    let mut cursor = records.scan(ID2ENTRY);
+    let mut found = cursor.seek_first()?;
+    for _ in 0..SKELETON_ENTRIES_MAX {
+        let Some(id) = found.then(|| tables::parse_u64(cursor.key())).flatten() else { break };
+        let entry = stored::parse(id, cursor.value())?;
+        if entry.has_out_of_line() || marks.into_iter().flatten().any(|mark| entry.has(mark)) {
+            return Ok(false);
+        }
+        found = cursor.next()?;
+    }
+    // The lists of a build could arrive after the load, and lack what it has changed.
+    let is_building = config.indexes.iter().any(|index| !index.building.is_empty());
+    Ok(!found && !is_building && config.feature_level >= SKELETON_LEVEL)
 }
 
 fn has_entries(records: &impl Records) -> Result<bool, DirectoryError> {
@@ -145,7 +187,11 @@ pub(crate) fn begin(batch: &mut Batch, context: &Context, begin: LoadBegin) -> R
     if !batch.state.founded {
         return Err(OpError::new(OpErrorKind::UnwillingToPerform, NOT_BOOTSTRAPPED).into());
     }
-    if has_entries(&batch.txn)? {
+    let keeps = begin.keeps_skeleton
+        && batch.state.next_id <= SKELETON_IDS_MAX
+        && batch.state.repairs.is_empty()
+        && is_skeleton(&batch.txn, &batch.config)?;
+    if !keeps && has_entries(&batch.txn)? {
         return Err(not_empty().into());
     }
     if begin.loader.is_empty() || begin.loader.len() > LOADER_BYTES_MAX {
@@ -153,13 +199,15 @@ pub(crate) fn begin(batch: &mut Batch, context: &Context, begin: LoadBegin) -> R
     }
     let ends_us = lease_end(batch, begin.lease_us)?;
     set(batch, Some(LoadUnderWay { index: context.position.index, ends_us, loader: begin.loader }))?;
+    let first_id = if keeps { FIRST_ENTRY_ID } else { batch.state.next_id };
     let begun = LoadBegun {
         term: context.position.term,
         leader: context.position.leader,
         index: context.position.index,
         time_us: context.time_us,
         random: context.random.to_vec(),
-        first_id: batch.state.next_id,
+        first_id,
+        first_ordinal: batch.state.next_id - first_id,
     };
     Ok(Done { load: Some(begun), ..Done::default() })
 }

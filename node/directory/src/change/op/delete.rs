@@ -29,7 +29,7 @@ pub struct DeleteRequest {
 /// Fails if access is denied or the DN is invalid.
 pub fn prepare(view: &ReadView, identity: &Identity, request: DeleteRequest) -> Result<Command, OpError> {
     access::require_tree_access(identity, &view.asker(identity), Rights::DELETE, "delete entries")?;
-    Name::parse(&request.dn, view.schema())?;
+    Name::with(&request.dn, view.schema(), |name| name.map(drop))?;
     Ok(Command::new(identity, Operation::Delete(Delete { dn: request.dn, subtree: request.subtree })))
 }
 

@@ -52,7 +52,7 @@ pub fn prepare_with(
     leniency: Leniency,
 ) -> Result<Command, OpError> {
     require_bound(identity)?;
-    Name::parse(&request.dn, view.schema())?;
+    Name::with(&request.dn, view.schema(), |name| name.map(drop))?;
     check_count(request.changes.len())?;
     let mut changes = Vec::with_capacity(request.changes.len());
     for (kind, description, mut values) in request.changes {
@@ -97,9 +97,12 @@ fn is_allowed(batch: &Batch, rights: &Table, Modification { op, description, val
 pub(crate) fn apply(batch: &mut Batch, context: &Context, modify: Modify) -> Result<Done, Stop> {
     require_bound(&context.identity)?;
     access::require_known(&batch.txn, &context.identity)?;
-    let name = Name::parse(&modify.dn, &batch.config.schema)?;
-    let mut list = modifications(modify.changes, &batch.config.schema, context.leniency)?;
-    let id = batch::find(batch, context, &name)?;
+    Name::with(&modify.dn, &batch.config.schema.clone(), |name| apply_to(batch, context, name?, modify.changes))
+}
+
+fn apply_to(batch: &mut Batch, context: &Context, name: &Name, changes: Vec<Change>) -> Result<Done, Stop> {
+    let mut list = modifications(changes, &batch.config.schema, context.leniency)?;
+    let id = batch::find(batch, context, name)?;
     let rights = batch.asker(&context.identity).on_id(id)?;
     if !list.iter().all(|step| is_allowed(batch, &rights, step)) {
         return Err(access::no_access(CHANGE).into());

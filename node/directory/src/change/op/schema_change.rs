@@ -10,7 +10,7 @@ use crate::change::context::Context;
 use crate::command::{Command, Done, Operation, SchemaAdd, SchemaDrop};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::index::definition::Indexes;
-use crate::index::posting::{self, Peek};
+use crate::index::posting;
 use crate::index::record::{Kind, record_key};
 use crate::index::types::IndexTypes;
 use crate::settings::Configuration;
@@ -233,11 +233,7 @@ fn entries_of(records: &impl Records, schema: &Schema, indexes: &Indexes, class:
         return Ok(refuse(what.to_owned())?);
     };
     let key = record_key(Kind::Equality, class.oid.as_bytes());
-    Ok(match posting::peek(records, tree, &key)? {
-        Peek::Empty => 0,
-        Peek::One(_) => 1,
-        Peek::Many(count) => count,
-    })
+    Ok(posting::count(records, tree, &key)?)
 }
 
 pub(crate) fn replace(batch: &mut Batch, context: &Context, replace: SchemaAdd) -> Result<Done, Stop> {

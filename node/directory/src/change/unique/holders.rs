@@ -93,10 +93,8 @@ impl<R: Records> Holders<'_, R> {
         {
             let key = record_key(Kind::Equality, class.oid.as_bytes());
             let written = posting::read_within(self.records, tree, &key, &ids)?;
-            ids = match self.deltas.map(|deltas| deltas.pending(tree, &key)) {
-                Some((added, removed)) => written.or(&added.and(&ids)).and_not(&removed),
-                None => written,
-            };
+            let pending = self.deltas.map(|deltas| deltas.pending(tree, &key)).unwrap_or_default();
+            ids = posting::changed(written, &pending).and(&ids);
         }
         if ids.len() > DIRECT_TEST_MAX
             && base != ROOT_ID

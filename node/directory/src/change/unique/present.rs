@@ -7,8 +7,8 @@ use crate::index::record::Kind;
 use crate::settings::{Domain, UNIQUE, Unique, unique_index};
 use crate::state::view::ReadView;
 use crate::tree::dit;
+use crate::tree::records::Published;
 use bindery_model::schema::AttrId;
-use bindery_store::View;
 
 /// The number of conflicting pairs that a refusal lists, enough to show a pattern.
 const PAIRS_MAX: usize = 3;
@@ -77,7 +77,7 @@ impl ReadView {
 
     /// Returns a lookup without a candidate limit. Outside apply, a slow lookup delays only the
     /// caller.
-    fn holders(&self) -> Holders<'_, View> {
+    fn holders(&self) -> Holders<'_, Published> {
         Holders { records: &self.store, config: &self.config, deltas: None, tested_max: usize::MAX }
     }
 }

@@ -66,7 +66,7 @@ pub(super) fn container(records: &impl Records, tree: TreeId, key: &[u8]) -> Res
 
 pub(super) fn read_chunks(records: &impl Records, tree: TreeId, key: &[u8], from: u64) -> Result<IdSet, PostingError> {
     let mut chunks = Vec::new();
-    let mut cursor = records.records(tree);
+    let mut cursor = records.scan(tree);
     let mut valid = cursor.seek(&chunk_key(key, chunk_of(from)))?;
     while valid {
         let Some(suffix) = cursor.key().strip_prefix(key) else { break };

@@ -13,12 +13,13 @@ use crate::index::definition::Indexes;
 use crate::index::grams::{self, Piece};
 use crate::index::keys::ordering_kind;
 use crate::index::posting::{self, KeyRange, Peek};
-use crate::index::record::{Kind, ORDERED_MAX, record_key};
+use crate::index::record::{Kind, ORDERED_MAX, inline_key};
 use crate::index::types::IndexTypes;
-use crate::search::virtuals::{Virtual, Virtuals};
+use crate::tree::records::Published;
+use crate::tree::virtuals::{Virtual, Virtuals};
 use bindery_model::filter::{Assertion, AttributeTest, ResolvedFilter, SubstringParts};
 use bindery_model::schema::{AttrId, AttributeType, Schema};
-use bindery_store::{TreeId, View};
+use bindery_store::TreeId;
 
 /// Up to this many candidates are tested directly, without reading further posting lists.
 const DIRECT_TEST_MAX: u64 = 64;
@@ -37,11 +38,11 @@ const PLANNED_DEPTH_MAX: usize = 65;
 /// The inputs of the planner.
 pub struct Planner<'a> {
     /// The version being searched.
-    pub view: &'a View,
+    pub view: &'a Published,
     pub schema: &'a Schema,
     pub indexes: &'a Indexes,
     /// The requester. An item is never exact if its attribute may be unsearchable in some entry.
-    pub(crate) asker: &'a Asker<'a, View>,
+    pub(crate) asker: &'a Asker<'a, Published>,
     /// The computed attributes. They are not stored, so an index on one would be empty.
     pub computed: Virtuals,
     /// The DNs that the filter compares `entryDN` with.
@@ -159,7 +160,7 @@ impl Planner<'_> {
         value: &[u8],
         exact: bool,
     ) -> Result<Node, DirectoryError> {
-        let key = record_key(kind, value);
+        let key = inline_key(kind, value);
         let (count, only) = match posting::peek(self.view, tree, &key)? {
             Peek::Empty => return Ok(Node::Nothing),
             Peek::One(id) => (1, Some(id)),

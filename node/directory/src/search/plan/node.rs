@@ -2,7 +2,7 @@
 
 use crate::index::idset::IdSet;
 use crate::index::posting::{KeyRange, RangeCount};
-use crate::index::record::Kind;
+use crate::index::record::{InlineKey, Kind};
 use bindery_model::schema::AttrId;
 use bindery_store::TreeId;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub enum Node {
         /// Tree of the index.
         tree: TreeId,
         /// Header key of the list.
-        key: Vec<u8>,
+        key: InlineKey,
         /// The length of the list.
         count: u64,
         /// The id, if the list has exactly one. This saves reading the list.

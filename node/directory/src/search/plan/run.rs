@@ -3,8 +3,8 @@
 use super::node::Node;
 use crate::index::idset::{IdSet, Union};
 use crate::index::posting::{self, PostingError};
+use crate::tree::records::Published;
 use crate::tree::tables::ID2ENTRY;
-use bindery_store::View;
 
 /// With at most this many candidates left, testing them is cheaper than reading another list.
 const DIRECT_TEST_MAX: u64 = 16;
@@ -19,7 +19,7 @@ const IDS_PER_KEY: u64 = 4096;
 
 /// The state of one execution of a plan.
 struct Reading<'a> {
-    view: &'a View,
+    view: &'a Published,
     from: u64,
     keys_left: u64,
     /// Whether the budget ran out, so that the result may be a superset of the plan's set.
@@ -39,7 +39,7 @@ impl Node {
     /// budget.
     ///
     /// Chunks below `from` are not read, but the set may still contain some smaller ids.
-    pub(crate) fn candidates(&self, view: &View, from: u64) -> Result<Found, PostingError> {
+    pub(crate) fn candidates(&self, view: &Published, from: u64) -> Result<Found, PostingError> {
         let keys_left = KEY_BUDGET_MIN.max(view.records(ID2ENTRY) / KEY_BUDGET_DIVISOR);
         let mut reading = Reading { view, from, keys_left, was_cut: false };
         let ids = self.read(&mut reading)?;

@@ -8,10 +8,10 @@ use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
+use crate::tree::records::Published;
 use crate::tree::scope::Scope;
 use bindery_model::dn::Rdn;
 use bindery_model::entry_codec::StoredEntry;
-use bindery_store::View;
 
 impl ReadView {
     /// Returns the URIs of `entry` if it is a referral object.
@@ -45,7 +45,7 @@ impl ReadView {
         id: u64,
         below: &[Rdn],
         scope: Option<Scope>,
-        asker: &Asker<'_, View>,
+        asker: &Asker<'_, Published>,
     ) -> Result<Option<Vec<Vec<u8>>>, DirectoryError> {
         let Some(referrals) = self.referrals()? else { return Ok(None) };
         if referrals.ids.as_ref().is_some_and(|ids| !ids.contains(id)) {

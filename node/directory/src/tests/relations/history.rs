@@ -41,7 +41,7 @@ fn changes_are_recorded_without_passwords() {
     assert_eq!(kinds(&node, start), [RecordKind::Add, Modify, Modify, Rename, RecordKind::Delete]);
     let own = &changes(&node.view(), start)[1].1;
     assert!(own.by == ANN && own.differences.iter().any(|own| own.attribute == "userPassword" && own.secret));
-    let occurs = |text| dump(&node.view()).values().any(|value| String::from_utf8_lossy(value).contains(text));
+    let occurs = |text| dump(&node.settled()).values().any(|value| String::from_utf8_lossy(value).contains(text));
     assert!(occurs("loud") && !occurs("hush"));
 }
 
@@ -64,7 +64,7 @@ fn the_oldest_changes_go_when_the_history_is_too_large() {
         node.modify(ANN, &[(Replace, "street", &[&at.to_string().repeat(20_000)])]).unwrap();
         assert!(node.view().history().unwrap().bytes <= 1 << 20);
     }
-    let (view, extent) = (node.view(), node.view().history().unwrap());
+    let (view, extent) = (node.settled(), node.view().history().unwrap());
     let records = dump(&view).into_iter().filter(|((tree, _), _)| *tree == tables::HISTORY.0);
     assert_eq!(records.map(|((_, key), value)| (key.len() + value.len()) as u64).sum::<u64>(), extent.bytes);
     assert!(extent.bytes > 800_000);

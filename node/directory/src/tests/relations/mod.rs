@@ -137,7 +137,7 @@ fn assert_batching_is_irrelevant(node: &Node) {
     let [few, all] = [7, node.log.len()].map(|size| {
         let other = Node::blank();
         let replies: Vec<_> = node.log.chunks(size).flat_map(|batch| other.directory.apply(batch).unwrap()).collect();
-        assert_eq!(other.view().digest(), node.view().digest(), "batches of {size}");
+        assert_eq!(other.settled().digest(), node.settled().digest(), "batches of {size}");
         replies
     });
     assert_eq!(few, all);

@@ -58,7 +58,7 @@ fn references_stay_at_level_1_and_when_turned_off() {
         assert_eq!(node.delete(ANN).unwrap().repair, 0);
         assert_eq!(node.values(GROUP, "member"), [ANN]);
         let is_history = |(tree, key): &(u32, Vec<u8>)| *tree == tables::HISTORY.0 || key == tables::META_HISTORY;
-        assert_eq!(dump(&node.view()).keys().any(is_history), has_history);
+        assert_eq!(dump(&node.settled()).keys().any(is_history), has_history);
     }
 }
 

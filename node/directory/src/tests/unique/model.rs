@@ -234,6 +234,6 @@ proptest! {
         for batch in node.log.chunks(size) {
             directory.apply(batch).unwrap();
         }
-        prop_assert_eq!(dump(&directory.view()), dump(&node.view()));
+        prop_assert_eq!(dump(&directory.settled().unwrap()), dump(&node.settled()));
     }
 }

@@ -11,21 +11,22 @@ use crate::change::context::Context;
 use crate::change::new_entry::{self, Origin, Spelled};
 use crate::change::operational::{Maker, Operational};
 use crate::command::LoadTerms;
-use crate::error::{DirectoryError, OpError};
+use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::index::definition::{Index, Indexes};
 use crate::index::keys::{self, KeyMaker};
 use crate::index::types::IndexTypes;
 use crate::index::varint::push_varint;
 use crate::state::view::ReadView;
-use crate::tree::name::Names;
+use crate::tree::name::{Name, Names};
 use crate::tree::stored::{self, Encoded};
 use crate::tree::tables;
 use bindery_model::dn::NormDn;
-use bindery_model::entry::Entry;
+use bindery_model::entry::{Attribute, Entry};
 use bindery_model::ldif::AttributeLine;
-use bindery_model::schema::AttrId;
+use bindery_model::schema::{AttrId, Schema};
 use bindery_store::{Sorted, Sorter};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 /// Returns the maintained indexes and their types, ordered by tree. Postings identify an index by
 /// its position in this list, called its *place*.
@@ -35,9 +36,41 @@ pub(super) fn by_tree(indexes: &Indexes) -> Vec<(Index, IndexTypes)> {
     all
 }
 
+/// The line that a [`Problem`] with an entry of the skeleton has.
+pub const SKELETON_LINE: u64 = 0;
+
+/// The refusal of an input entry that the directory already has.
+pub(crate) const EXISTS: &str = "the entry exists already; use --existing skip to keep it, --existing replace to overwrite it, \
+                        or --mirror to also delete what the input lacks";
+
+fn skeleton(view: &ReadView) -> Result<BTreeMap<Vec<u8>, (u64, String)>, DirectoryError> {
+    let (mut all, mut cursor) = (BTreeMap::new(), view.store.cursor(tables::ID2ENTRY).keys_only());
+    let mut found = cursor.seek_first()?;
+    while found {
+        let id = tables::parse_u64(cursor.key()).ok_or_else(damaged)?;
+        let dn = view.dn_of(id)?.unwrap_or_default();
+        all.insert(Name::parse(&dn, view.schema()).map_err(unfit)?.norm.key(), (id, dn));
+        found = cursor.next()?;
+    }
+    Ok(all)
+}
+
+fn unfit(error: OpError) -> DirectoryError {
+    DirectoryError::inconsistent(format!("an existing entry cannot be kept: {error}"))
+}
+
 /// Validates entries on one thread. The caller must add them in input order.
 pub struct Checker {
     rules: Rules,
+    collected: Collected,
+    last_names: Names,
+    spelled: Spelled,
+    key: Vec<u8>,
+    value: Vec<u8>,
+}
+
+/// What a checker has collected from its entries.
+struct Collected {
     terms: LoadTerms,
     names: Sorter,
     postings: Postings,
@@ -47,10 +80,6 @@ pub struct Checker {
     makers: Vec<KeyMaker>,
     /// For each attribute id, the places of the indexes that cover the attribute.
     places: Vec<Vec<usize>>,
-    last_names: Names,
-    spelled: Spelled,
-    key: Vec<u8>,
-    value: Vec<u8>,
 }
 
 /// The read-only state needed to validate and complete an entry.
@@ -59,6 +88,8 @@ struct Rules {
     context: Context,
     operational: Operational,
     maker: Maker,
+    /// The id and DN of each entry of the skeleton, by its key in the DN sorter.
+    skeleton: BTreeMap<Vec<u8>, (u64, String)>,
 }
 
 /// The sorted output of one [`Checker`].
@@ -103,6 +134,7 @@ impl<'a> NameRecord<'a> {
 
 /// A validated entry whose values still borrow from the input.
 struct Ready<'a> {
+    ordinal: u64,
     name: &'a NormDn,
     /// Length of the parent's prefix of the sort key.
     parent_bytes: usize,
@@ -140,7 +172,7 @@ impl Checker {
         let share = sort_space.budget_bytes / 16;
         let postings_shares = if view.config.unique.is_empty() { 7 } else { 6 };
         let sorter = |name: &str, bytes: usize| Sorter::new(sort_space.files.clone(), sort_space.path(name), bytes);
-        Ok(Checker {
+        let collected = Collected {
             terms: *terms,
             names: sorter(".names", share * 2),
             postings: Postings::new(
@@ -153,6 +185,9 @@ impl Checker {
             unique: UniqueValues::new(&view, || sorter(".unique", share)),
             makers: indexes.iter().map(maker).collect::<Result<_, _>>()?,
             places,
+        };
+        Ok(Checker {
+            collected,
             last_names: Names::default(),
             spelled: Spelled::default(),
             key: Vec::new(),
@@ -160,6 +195,7 @@ impl Checker {
             rules: Rules {
                 operational: Operational::find(schema),
                 maker: Maker::new(&context, view.settings()),
+                skeleton: if terms.first_ordinal > 0 { skeleton(&view)? } else { BTreeMap::new() },
                 context,
                 view,
             },
@@ -167,10 +203,11 @@ impl Checker {
     }
 
     /// Validates the entry `dn` with the attributes in `lines`, and appends it to `entries`.
-    /// Returns a problem instead if the entry is invalid.
+    /// Returns a problem instead if the entry is invalid, or `EntryAlreadyExists` if it is part of
+    /// the skeleton.
     ///
     /// `line` is the first line of the entry's LDIF record. `ordinal` is the entry's position in
-    /// the input and must increase with each call.
+    /// the input, counted from [`LoadTerms::first_ordinal`], and must increase with each call.
     ///
     /// # Errors
     /// Fails if a temporary file cannot be written.
@@ -182,20 +219,68 @@ impl Checker {
         lines: &[AttributeLine<'_>],
         entries: &mut Entries,
     ) -> Result<Option<Problem>, DirectoryError> {
-        let Checker { rules, names, postings, values, unique, makers, places, key, value, .. } = self;
-        let known = (&mut self.last_names, &mut self.spelled);
-        let Ready { name, parent_bytes, entry, encoded } =
-            match rules.prepare(line, ordinal, dn, lines, known, (&mut *key, &mut *value)) {
-                Ok(ready) => ready,
-                Err(error) => return Ok(Some(Problem { line, dn: dn.to_owned(), error })),
-            };
-        let schema = rules.view.schema();
-        let id = self.terms.first_id + ordinal;
+        let Checker { rules, collected, last_names, spelled, key, value } = self;
+        match rules.prepare(line, ordinal, dn, lines, (last_names, spelled), (&mut *key, &mut *value)) {
+            Ok(ready) => collected.add(rules.view.schema(), &ready, (key, value), entries).map(|()| None),
+            Err(error) => Ok(Some(Problem { line, dn: dn.to_owned(), error })),
+        }
+    }
+
+    /// Appends the entries of the skeleton to `entries`, unchanged and with their ids. Returns
+    /// their number. One checker must do this before any other entry is added.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read, or a temporary file cannot be written.
+    pub fn keep_skeleton(&mut self, entries: &mut Entries) -> Result<u64, DirectoryError> {
+        let Checker { rules: Rules { view, skeleton, .. }, collected, key, value, .. } = self;
+        let (schema, by_id) = (view.schema(), BTreeMap::from_iter(skeleton.values().cloned()));
+        for (id, dn) in by_id {
+            let (name, ordinal) = (Name::parse(&dn, schema).map_err(unfit)?, id - collected.terms.first_id);
+            let context = new_entry::naming_context(view.settings(), &name).map_err(unfit)?;
+            let parent_bytes = name.sorted_key(context, key).map_err(unfit)?;
+            NameRecord { ordinal, line: SKELETON_LINE, parent_bytes, dn: dn.as_bytes() }.write(value);
+            let loaded = stored::load_whole(&view.store, id)?;
+            let encoded = stored::encode_entry(schema, 0, &loaded.rdn, &loaded.entry, &[]).map_err(unfit)?;
+            let owned =
+                |own: Attribute| Attribute::new(own.description, own.values.into_iter().map(Cow::Owned).collect());
+            let entry = Entry { attributes: loaded.entry.attributes.into_iter().map(owned).collect() };
+            let ready = Ready { ordinal, name: &name.norm, parent_bytes, entry, encoded };
+            collected.add(schema, &ready, (key, value), entries)?;
+        }
+        Ok(skeleton.len() as u64)
+    }
+
+    /// Finishes sorting. The postings are finished on a background thread.
+    ///
+    /// # Errors
+    /// Fails on an I/O error in a temporary file, or if the thread cannot be started.
+    pub fn finish(self) -> Result<Checked, DirectoryError> {
+        let Collected { names, postings, values, unique, .. } = self.collected;
+        Ok(Checked {
+            names: names.finish()?,
+            values: values.finish()?,
+            unique: unique.map(UniqueValues::finish).transpose()?,
+            postings: Later::start(move || postings.finish())?,
+        })
+    }
+}
+
+impl Collected {
+    /// Adds an entry, with its record for the DN sorter.
+    fn add(
+        &mut self,
+        schema: &Schema,
+        Ready { ordinal, name, parent_bytes, entry, encoded }: &Ready<'_>,
+        (key, value): (&[u8], &[u8]),
+        entries: &mut Entries,
+    ) -> Result<(), DirectoryError> {
+        let Collected { terms, names, postings, values, unique, makers, places } = self;
+        let id = terms.first_id + ordinal;
         names.push(key, value)?;
-        entries.push(&self.terms, id, key, parent_bytes, &encoded.bytes);
-        encoded.outward(id, &entry, schema, |key, value| values.push(key, value))?;
+        entries.push(terms, id, key, *parent_bytes, &encoded.bytes);
+        encoded.outward(id, entry, schema, |key, value| values.push(key, value))?;
         if let Some(unique) = unique {
-            unique.add(ordinal, name, &entry)?;
+            unique.add(*ordinal, name, entry)?;
         }
         for own in &entry.attributes {
             for &place in places.get(own.description.id.0 as usize).into_iter().flatten() {
@@ -206,21 +291,7 @@ impl Checker {
                 }
             }
         }
-        Ok(None)
-    }
-
-    /// Finishes sorting. The postings are finished on a background thread.
-    ///
-    /// # Errors
-    /// Fails on an I/O error in a temporary file, or if the thread cannot be started.
-    pub fn finish(self) -> Result<Checked, DirectoryError> {
-        let Checker { names, postings, values, unique, .. } = self;
-        Ok(Checked {
-            names: names.finish()?,
-            values: values.finish()?,
-            unique: unique.map(UniqueValues::finish).transpose()?,
-            postings: Later::start(move || postings.finish())?,
-        })
+        Ok(())
     }
 }
 
@@ -239,12 +310,15 @@ impl Rules {
         let name = last_names.parse(dn, schema)?;
         let naming_context = new_entry::naming_context(settings, name)?;
         let parent_bytes = name.sorted_key(naming_context, key)?;
+        if self.skeleton.contains_key(key) {
+            return Err(OpError::new(OpErrorKind::EntryAlreadyExists, EXISTS));
+        }
         NameRecord { ordinal, line, parent_bytes, dn: dn.as_bytes() }.write(value);
         let given = AttributeLine::groups(lines)
             .map(|group| (group[0].description, group.iter().map(|line| Cow::Borrowed(&*line.value)).collect()));
         let mut entry = new_entry::checked(Origin::Load, schema, &self.operational, spelled, name, given)?;
         self.operational.complete(&mut entry, &self.context, &self.maker, ordinal as usize);
         let encoded = stored::encode_entry(schema, 0, &new_entry::stored_rdn(settings, name), &entry, &[])?;
-        Ok(Ready { name: &name.norm, parent_bytes, entry, encoded })
+        Ok(Ready { ordinal, name: &name.norm, parent_bytes, entry, encoded })
     }
 }

@@ -1,4 +1,4 @@
-//! Bulk load into an empty directory.
+//! Bulk load into a directory that is empty or a skeleton.
 //!
 //! The pipeline takes entries in any order, validates them, and emits the records of each tree in
 //! key order. Every node builds its trees bottom-up from these records. Read the steps in order:
@@ -37,8 +37,8 @@ use bindery_store::FileSystem;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-pub(crate) use checker::NameRecord;
-pub use checker::{Checked, Checker};
+pub use checker::{Checked, Checker, SKELETON_LINE};
+pub(crate) use checker::{EXISTS, NameRecord};
 pub use entries::{Entries, Joined, Joiner};
 pub use resolve::Resolver;
 pub use trees::{Part, Trees};

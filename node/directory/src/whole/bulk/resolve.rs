@@ -70,9 +70,9 @@ impl Resolver {
             name: Vec::new(),
             naming_contexts: 0,
             entries: 0,
-            end_id: terms.first_id,
+            end_id: terms.first_id + terms.first_ordinal,
             rejected: Ordinals::default(),
-            // The directory is empty, so no value is taken yet.
+            // All entries come through the sorter, so no other one can have a value.
             duplicates: Duplicates::find(unique, |_, _, _| Ok(false))?,
         };
         Ok(Resolver { names: Merged::ahead(names)?, first_id: terms.first_id, source, tree })

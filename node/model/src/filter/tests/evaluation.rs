@@ -403,3 +403,32 @@ proptest! {
         prop_assert_eq!(evaluate(schema, &entry, &format!("(!{text})")), !result);
     }
 }
+
+#[test]
+fn a_reused_filter_resolves_like_a_new_one() {
+    let texts = [
+        "(cn=a)",
+        "(CN=B  c)",
+        "(cn=\\ff)",
+        "(cn;lang-de=a)",
+        "(cn:dn:=a)",
+        "(cn:caseExactMatch:=a)",
+        "(name=a)",
+        "(cn=*)",
+        "(sn=*)",
+        "(cn;x-a=*)",
+        "(uidNumber=1)",
+        "(uidNumber=x)",
+        "(objectClass=1.2.3)",
+        "(objectClass=person)",
+        "(userCertificate=0)",
+        "(userCertificate=1$cn=a)",
+        "(unknown=a)",
+        "(&(cn=a))",
+    ];
+    let filters = texts.map(|text| Filter::parse(text).unwrap());
+    for (first, second) in filters.iter().flat_map(|first| filters.iter().map(move |second| (first, second))) {
+        let reused = second.resolve_reusing(schema(), first.resolve_request(schema()));
+        assert_eq!(reused, second.resolve_request(schema()), "{second} after {first}");
+    }
+}

@@ -29,7 +29,7 @@ use crate::host::work_folder::WorkFolder;
 const BLOCK_QUEUE_LEN: usize = 1;
 
 /// Runs an incremental load.
-pub async fn run(job: &Job, input: mpsc::Receiver<receive::Chunk>) -> Result<End, Status> {
+pub async fn run(job: &Job, input: receive::Chunks) -> Result<End, Status> {
     let config = &job.shared.parts.config;
     let folder = match WorkFolder::make(config.load_folder()) {
         Ok(folder) => folder,

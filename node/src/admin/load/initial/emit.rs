@@ -7,7 +7,7 @@
 use std::io::BufRead;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 
-use bindery_directory::bulk::{Checked, Joiner, Part, Resolver, Trees};
+use bindery_directory::bulk::{Checked, Joiner, Part, Problem, Resolver, SKELETON_LINE, Trees};
 use bindery_directory::bundle::{self, Framer, PARTS_MAX};
 use bindery_directory::command::Digest;
 use bindery_directory::{DirectoryError, LoadWriter, ReadView, framer};
@@ -27,7 +27,7 @@ const BLOCK_QUEUE_LEN: usize = 4;
 /// Validates the input and builds the store on all nodes. A dry run only validates.
 pub fn run(work: &Work, input: impl BufRead + Send, followers: Vec<Follower>) -> Result<Built, Halt> {
     if work.job.options.dry_run {
-        let trees = order(work, validate::run(work, input, |_| Ok(()))?)?;
+        let trees = order(work, validate::run(work, input, |_| Ok(()))?.0)?;
         return Ok(Built { digest: 0, next_id: trees.next_id(), entries: trees.entries() });
     }
     let writer = work.job.shared.parts.directory.begin_load(work.terms.position.index)?;
@@ -59,11 +59,11 @@ fn make(work: &Work, input: impl BufRead + Send, output: &Output<'_>) -> Result<
         std::array::from_fn(|number| Maker { output, number, framer: framer(work.terms.position.index) });
     let mut joiner = Joiner::new(&work.terms, work.sort_space("joined", 0), !work.continues_on_error())?;
     let first = &mut makers[0];
-    let checked =
+    let (checked, kept) =
         validate::run(work, input, |entries| joiner.take(entries, |tree, key, value| first.push(tree, key, value)))?;
     let joined = joiner.finish()?;
     let trees = order(work, checked)?;
-    let (next_id, entries) = (trees.next_id(), trees.entries());
+    let (next_id, entries) = (trees.next_id(), trees.entries() - kept);
     let view = work.job.shared.parts.directory.view();
     work.job.counters.begin_phase(LoadPhase::Building, Trees::count(&view) as u64);
     let parts = trees.parts(joined)?;
@@ -86,7 +86,11 @@ fn order(work: &Work, checked: Vec<Checked>) -> Result<Trees, Halt> {
     counters.begin_phase(LoadPhase::Ordering, Counters::get(&counters.entries_read));
     let sort_space = work.sort_space("ordered", work.order_bytes);
     let resolver = Resolver::new(&work.terms, checked, &sort_space)?;
-    let refuse = |faulty| {
+    let refuse = |faulty: Problem| {
+        // Not even `--continue-on-error` may drop an entry that the directory already has.
+        if faulty.line == SKELETON_LINE {
+            return Err(Halt::Stopped(format!("the existing entry {} cannot be kept: {}", faulty.dn, faulty.error)));
+        }
         work.faulty(faulty);
         work.end_of_fault().map_or(Ok(()), Err)
     };

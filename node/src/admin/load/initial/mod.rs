@@ -1,5 +1,5 @@
-//! Bulk-loads an empty directory: `check > order > build > sync > commit`. The result becomes
-//! visible on all nodes at once, or not at all.
+//! Bulk-loads an empty directory or a skeleton: `check > order > build > sync > commit`. The
+//! result becomes visible on all nodes at once, or not at all.
 //!
 //! The directory crate implements the steps. This module adds the threads, the other nodes and the
 //! log. [`run`] holds the lease and commits. `emit` builds the bundle while `validate` is still
@@ -22,14 +22,13 @@ use bindery_proto::admin::LoadPhase;
 use bindery_raft::ProposeError;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::job::Job;
+use super::job::{Content, Job};
 use super::progress::{Counters, End, FollowerProgress};
-use super::receive::{Chunk, Input};
+use super::receive::{Chunks, Input};
 use crate::host::work_folder::WorkFolder;
 use crate::replica::write::WriteError;
 use follow::Follower;
@@ -54,15 +53,14 @@ const MAJORITY_TIMEOUT: Duration = Duration::from_secs(60);
 const CHECK_DIVISOR: u64 = 2;
 const ORDER_DIVISOR: u64 = 4;
 
-/// Runs a bulk load, or a dry run of one.
-pub async fn run(job: &Job, input: mpsc::Receiver<Chunk>, receiving: AbortHandle) -> Result<End, Status> {
+/// Runs the bulk load that [`begin`] has returned `terms` for, or a dry run of one.
+pub async fn run(job: &Job, terms: LoadTerms, input: Chunks, receiving: AbortHandle) -> Result<End, Status> {
     let parts = &job.shared.parts;
-    job.counters.begin_phase(LoadPhase::Checking, 0);
     let folder = match WorkFolder::make(parts.config.load_folder()) {
         Ok(folder) => folder,
-        Err(why) => return Ok(End::stopped(why)),
+        Err(why) if job.options.dry_run => return Ok(End::stopped(why)),
+        Err(why) => return Ok(abort(job, terms, End::stopped(why)).await),
     };
-    let terms = if job.options.dry_run { dry_run_terms() } else { begin(job).await? };
     let share = |share| usize::try_from(parts.config.budget.arena_bytes / share).unwrap_or(usize::MAX);
     let work = Arc::new(Work {
         job: job.clone(),
@@ -92,20 +90,17 @@ pub async fn run(job: &Job, input: mpsc::Receiver<Chunk>, receiving: AbortHandle
     };
     renewing.abort();
     let end = ended?;
-    if end.stopped.is_some() {
-        // If the abort is lost, the load ends when its lease expires.
-        let _ = parts.writes.write(bulk_load::prepare_abort(index)).await;
-    }
-    Ok(end)
+    Ok(if end.stopped.is_some() { abort(job, terms, end).await } else { end })
+}
+
+async fn abort(job: &Job, terms: LoadTerms, end: End) -> End {
+    // If the abort is lost, the load ends when its lease expires.
+    let _ = propose(job, bulk_load::prepare_abort(terms.position.index)).await;
+    end
 }
 
 /// Builds the store on a blocking thread, and then removes the work folder.
-async fn work_in(
-    folder: WorkFolder,
-    work: Arc<Work>,
-    input: mpsc::Receiver<Chunk>,
-    followers: Vec<Follower>,
-) -> Result<Built, Halt> {
+async fn work_in(folder: WorkFolder, work: Arc<Work>, input: Chunks, followers: Vec<Follower>) -> Result<Built, Halt> {
     let working = tokio::task::spawn_blocking(move || {
         let built = emit::run(&work, Input::new(input, &work.job.counters), followers);
         drop(folder);
@@ -116,7 +111,13 @@ async fn work_in(
 
 /// Returns placeholders for the values that a real load gets from the log.
 fn dry_run_terms() -> LoadTerms {
-    LoadTerms { position: LogPosition { term: 0, leader: 0, index: 0 }, time_us: 0, random: [0; 16], first_id: 1 }
+    LoadTerms {
+        position: LogPosition { term: 0, leader: 0, index: 0 },
+        time_us: 0,
+        random: [0; 16],
+        first_id: 1,
+        first_ordinal: 0,
+    }
 }
 
 fn lease_us() -> u64 {
@@ -127,12 +128,19 @@ async fn propose(job: &Job, command: Command) -> Result<Done, WriteError> {
     Ok(job.shared.parts.writes.write(command).await?.done)
 }
 
-async fn begin(job: &Job) -> Result<LoadTerms, Status> {
-    let started = Instant::now();
+/// Takes the lease. Returns `None` if the directory is no longer a skeleton.
+pub async fn begin(job: &Job, content: Content) -> Result<Option<LoadTerms>, Status> {
+    job.counters.begin_phase(LoadPhase::Checking, 0);
+    if job.options.dry_run {
+        return Ok(Some(dry_run_terms()));
+    }
+    let (started, is_skeleton) = (Instant::now(), content == Content::Skeleton);
+    let prepare = if is_skeleton { bulk_load::prepare_begin_in_skeleton } else { bulk_load::prepare_begin };
     loop {
-        match propose(job, bulk_load::prepare_begin(&job.shared.parts.config.name, lease_us())).await {
+        match propose(job, prepare(&job.shared.parts.config.name, lease_us())).await {
             Ok(done) => {
                 return bulk_load::terms(&done)
+                    .map(Some)
                     .ok_or_else(|| Status::internal("the load began, but the reply lacks its parameters"));
             }
             Err(WriteError::Refused(refused))
@@ -140,6 +148,7 @@ async fn begin(job: &Job) -> Result<LoadTerms, Status> {
             {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
+            Err(WriteError::Refused(_)) if is_skeleton => return Ok(None),
             Err(error) => return Err(error.into()),
         }
     }

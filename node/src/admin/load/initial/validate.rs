@@ -6,7 +6,9 @@
 use std::io::BufRead;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 
+use bindery_directory::OpErrorKind;
 use bindery_directory::bulk::{Checked, Checker, Entries};
+use bindery_directory::command::ExistingMode;
 use bindery_model::ldif::{DEFAULT_MAX_RECORD_BYTES, RawRecord, Reader};
 use bindery_model::password::{self, MAX_CLEAR_BYTES};
 use parking_lot::Mutex;
@@ -63,12 +65,12 @@ struct Worker {
 type Made = (Entries, Sender<()>);
 
 /// Validates the input until it ends or an error stops the load. Passes all entries to `join` in
-/// input order.
+/// input order, after those of the skeleton. Also returns how many those are.
 pub fn run(
     work: &Work,
     input: impl BufRead + Send,
-    join: impl FnMut(&Entries) -> Result<(), Halt> + Send,
-) -> Result<Vec<Checked>, Halt> {
+    mut join: impl FnMut(&Entries) -> Result<(), Halt> + Send,
+) -> Result<(Vec<Checked>, u64), Halt> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = cores.min(THREADS_MAX).min(work.check_bytes / THREAD_BYTES_MIN).max(1);
     let view = work.job.shared.parts.directory.view();
@@ -85,6 +87,9 @@ pub fn run(
         outputs.push(output);
     }
     drop((view, turns));
+    let mut skeleton = Entries::default();
+    let kept = workers[0].checker.keep_skeleton(&mut skeleton)?;
+    join(&skeleton)?;
     let (batches, taken) = sync_channel(threads);
     let exchange =
         Exchange { taken: Mutex::new(taken), spare_records: Mutex::default(), spare_entries: Mutex::default() };
@@ -104,7 +109,7 @@ pub fn run(
     read?;
     let checked = checked?;
     joined?;
-    Ok(checked)
+    Ok((checked, kept))
 }
 
 /// Returns whether `entries` uses far more memory than a typical batch.
@@ -142,7 +147,7 @@ fn join_all(
 fn cut(work: &Work, input: impl BufRead, batches: &SyncSender<Batch>, exchange: &Exchange) -> Result<(), Halt> {
     let record_bytes_max = DEFAULT_MAX_RECORD_BYTES.max(work.check_bytes / RECORD_DIVISOR);
     let mut reader = Reader::with_max_record_bytes(input, record_bytes_max);
-    let mut batch = Batch { first: 0, records: Vec::new(), length: 0 };
+    let mut batch = Batch { first: work.terms.first_ordinal, records: Vec::new(), length: 0 };
     let mut bytes = 0;
     loop {
         if batch.records.len() == batch.length {
@@ -192,6 +197,7 @@ fn check(work: &Work, interpreter: &Interpreter<'_>, worker: Worker, exchange: &
 
 fn check_all(work: &Work, interpreter: &Interpreter<'_>, worker: Worker, exchange: &Exchange) -> Result<Checked, Halt> {
     let Worker { number, turns, mut checker, made } = worker;
+    let skips = work.job.options.existing == ExistingMode::Skip;
     while let Some(Batch { first, records, length }) = exchange.take(&turns, number) {
         work.check()?;
         let mut entries = exchange.spare_entries.lock().pop().unwrap_or_default();
@@ -206,8 +212,12 @@ fn check_all(work: &Work, interpreter: &Interpreter<'_>, worker: Worker, exchang
                 }
             };
             Counters::add(&work.job.counters.entries_read, 1);
-            if let Some(faulty) = checker.add(line, first + at as u64, &dn, &lines, &mut entries)? {
-                work.faulty(faulty);
+            match checker.add(line, first + at as u64, &dn, &lines, &mut entries)? {
+                Some(faulty) if skips && faulty.error.kind == OpErrorKind::EntryAlreadyExists => {
+                    Counters::add(&work.job.counters.skipped, 1);
+                }
+                Some(faulty) => work.faulty(faulty),
+                None => {}
             }
         }
         let wait = is_large(&entries);
