@@ -17,7 +17,8 @@ use crate::host::{lock, units};
 
 /// Check a stopped node's data: checksums, structure, free space and indexes
 ///
-/// Reads all data once and compares the indexes with the entries. No data is changed.
+/// Reads the last checkpoint and compares the indexes with the entries. No data is changed.
+/// After a crash, start and stop the node first, so that the checkpoint holds the latest writes.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  bindery check --data /var/lib/bindery\n  \
     bindery check --data ./node1 --memory 1GiB -o json\n\n\
@@ -157,6 +158,9 @@ fn print(summary: &Summary<'_>, format: Format) -> Result<(), bindery_ctl::CtlEr
         table.add_row(vec![name.to_owned(), value]);
     }
     output::print_table(&table)?;
+    output::line(
+        "These figures are from the last checkpoint. After a crash, later writes wait in the log until the node starts.",
+    )?;
     for problem in summary.problems {
         output::line(&format!("wrong: {problem}"))?;
     }

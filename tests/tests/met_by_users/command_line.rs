@@ -162,3 +162,14 @@ fn u140_no_output_contains_terminal_controls() {
         is_harmless(&node.output());
     }
 }
+
+#[test]
+fn a_cluster_that_is_forming_does_not_call_the_right_password_wrong() {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 3, ..single() });
+    let node = &mut cluster.nodes[0];
+    node.start();
+    eventually(node, |node| answers(node, "/ready", 503, ""));
+    let (endpoint, password) = (node.grpc.to_string(), file(node, "pw", "secret"));
+    let login = ["index", "list", "--endpoint", &endpoint, "--user", ADMIN_DN, "--password-file", &password];
+    fails(&bindery(&login).output().unwrap(), "does not hold the directory yet");
+}

@@ -168,6 +168,11 @@ pub async fn authorise(
     let (is_admin, stored) = {
         // Drop the view before queueing, because it prevents the reuse of its disk blocks.
         let view = parts.directory.view();
+        if !view.settings().is_bootstrapped() {
+            return Err(Status::unavailable(
+                "this node does not hold the directory yet, so it cannot check a password; start all nodes, and try again",
+            ));
+        }
         let name = Dn::parse(&user).ok().and_then(|dn| dn.normalize(view.schema()).ok());
         let stored = match view.settings().admin_password() {
             [] => Vec::new(),

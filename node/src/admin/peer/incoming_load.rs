@@ -150,7 +150,10 @@ impl IncomingLoad {
         match outcome {
             Ok(Some(Ok(digest))) => Ok(digest),
             Ok(Some(Err(why))) => {
-                tracing::warn!(load = self.load, "failed to receive a bulk load: {why}");
+                tracing::warn!(
+                    load = self.load,
+                    "discarded a bulk load that its sender gave up or that failed here: {why}"
+                );
                 Err(Status::aborted(why))
             }
             Ok(None) | Err(_) => Err(Status::internal("the store builder of a bulk load exited without a result")),
