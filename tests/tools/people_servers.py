@@ -1,0 +1,82 @@
+"""Starts servers that hold the people of peons.py with 21 indexes, and write durably."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+from servers import ENVIRONMENT, Broken, Slapd, execute, free_ports
+
+TOOLS = Path(__file__).resolve().parent
+SUFFIX = "dc=example,dc=com"
+ADMIN, PASSWORD = f"cn=admin,{SUFFIX}", "secret"
+
+
+class People:
+    """The data in `folder`. All servers end with `stack`."""
+
+    def __init__(self, stack: ExitStack, folder: Path, count: int) -> None:
+        self.stack, self.folder = stack, folder
+        self.ldif, self.indexes, self.password = folder / "people", folder / "indexes", folder / "password"
+        self.password.touch(0o600)
+        self.password.write_text(PASSWORD)
+        for path, argument in [(self.ldif, str(count)), (self.indexes, "--indices")]:
+            with path.open("w") as out:
+                subprocess.run([sys.executable, TOOLS / "peons.py", argument], stdout=out, check=True)
+
+    def serve(self, port: int, *command: str | Path) -> subprocess.Popen[bytes]:
+        """Runs `command`, and waits until the administrator can bind."""
+        process = subprocess.Popen(command, stderr=subprocess.DEVNULL, env=ENVIRONMENT)
+        self.stack.callback(process.wait)
+        self.stack.callback(process.kill)
+        probe = ["ldapsearch", "-x", "-H", f"ldap://127.0.0.1:{port}", "-D", ADMIN, "-w", PASSWORD, "-s", "base", "-b", ""]
+        while subprocess.run(probe, capture_output=True, env=ENVIRONMENT).returncode:
+            if process.poll() is not None:
+                raise Broken(f"{command[0]} has ended with status {process.returncode}")
+            time.sleep(0.1)
+        return process
+
+    def slapd(self) -> int:
+        """Returns the port of a new slapd."""
+        (port,), config, data = free_ports(1), self.folder / "slapd.conf", self.folder / "slapd"
+        data.mkdir()
+        lines = [f"include {Slapd.SCHEMAS}/{name}.schema" for name in ("core", "cosine", "inetorgperson")]
+        lines += [f"modulepath {Slapd.MODULES}", "moduleload back_mdb", "database mdb", f"suffix {SUFFIX}"]
+        lines += [f"rootdn {ADMIN}", f"rootpw {PASSWORD}", f"directory {data}", f"maxsize {32 << 30}"]
+        config.write_text("\n".join(lines) + "\n" + self.indexes.read_text())
+        program = Slapd.PROGRAM or sys.exit("slapd is missing: apt-get install slapd")
+        subprocess.run([program, "-T", "add", "-q", "-f", config, "-l", self.ldif], check=True)
+        self.serve(port, program, "-d", "0", "-f", config, "-h", f"ldap://127.0.0.1:{port}")
+        return port
+
+    def data(self, port: int) -> Path:
+        return self.folder / str(port)
+
+    def empty_bindery(self, program: str, memory: str = "512MiB") -> tuple[int, subprocess.Popen[bytes]]:
+        """Returns the port and the process of a new node that has the indexes."""
+        port, grpc = free_ports(2)
+        data, config = self.data(port), self.folder / f"{port}.toml"
+        config.write_text(
+            f'data = "{data}"\nmemory = "{memory}"\nldap.listen = ["ldap://127.0.0.1:{port}"]\n'
+            f'grpc.listen = "127.0.0.1:{grpc}"\n[bootstrap]\nsuffix = "{SUFFIX}"\n'
+            f'admin_dn = "{ADMIN}"\nadmin_password_file = "{self.password}"\n'
+        )
+        process = self.serve(port, program, "serve", "--config", config)
+        execute(program, "index", "add", "--data", data, "--file", self.indexes)
+        return port, process
+
+    def bindery(self, program: str, memory: str = "512MiB") -> tuple[int, subprocess.Popen[bytes]]:
+        """Returns the port and the process of a new node that has the people."""
+        port, process = self.empty_bindery(program, memory)
+        subprocess.run([program, "load", "--data", self.data(port), self.ldif], check=True, capture_output=True)
+        return port, process
+
+    def echo(self) -> int:
+        """Returns the port of a new echo server."""
+        (port,), program = free_ports(1), self.folder / "echo"
+        execute("cc", "-O2", "-pthread", "-o", program, TOOLS / "echo.c")
+        self.serve(port, program, str(port))
+        return port
