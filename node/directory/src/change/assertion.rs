@@ -39,7 +39,7 @@ pub(crate) fn require(batch: &Batch, context: &Context, operation: &Operation, f
         .group_source(&batch.txn, &batch.state.repairs)
         .filter(|_| batch.state.feature_level >= RELATIONS_LEVEL);
     let groups = source.map(|source| Groups::new(source, &cache, Some(&asker)));
-    require_true(evaluate(&batch.txn, &batch.config.schema, &rights, id, &filter, groups.as_ref())?)?;
+    require_true(evaluate(&batch.txn, &batch.config, &rights, id, &filter, groups.as_ref())?)?;
     Ok(())
 }
 

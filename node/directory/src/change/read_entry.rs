@@ -9,7 +9,6 @@ use crate::command::{AttributeValues, ReadEntry, ReadWanted};
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::groups::{GroupCache, Groups};
 use crate::search::selection::Selection;
-use crate::tree::virtuals::Virtuals;
 use crate::tree::{dit, stored};
 use bindery_model::entry::AttributeDescription;
 use prost::Message;
@@ -56,7 +55,7 @@ fn read(batch: &Batch, context: &Context, id: u64, wanted: &ReadWanted) -> Resul
     }
     loaded.take_in(&batch.txn, id, is_wanted)?;
     let (mut entry, dn) = (loaded.entry, dit::dn_text(&batch.txn, id)?.unwrap_or_default());
-    for (kind, attribute) in Virtuals::of(schema).all() {
+    for (kind, attribute) in batch.config.virtuals.all() {
         entry.set(AttributeDescription::plain(attribute), vec![kind.value(&batch.txn, id, &dn)?]);
     }
     if let Some(source) = batch.config.group_source(&batch.txn, &batch.state.repairs)

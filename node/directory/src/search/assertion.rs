@@ -7,6 +7,7 @@ use super::selection::Selection;
 use crate::access::{Identity, Table};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::groups::Groups;
+use crate::settings::Configuration;
 use crate::state::view::ReadView;
 use crate::tree::dit;
 use crate::tree::full_entry::FullEntry;
@@ -15,8 +16,6 @@ use crate::tree::records::Records;
 use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Filter, ResolvedFilter, Tri};
-use bindery_model::schema::Schema;
-use std::cell::OnceCell;
 
 /// Refuses every outcome but True. False and Undefined give the same refusal (RFC 4528 3), and
 /// `None` means that the filter was too costly.
@@ -50,7 +49,7 @@ impl ReadView {
         let (id, rights) = self.known(name, &asker)?;
         let outcome = evaluate(
             &self.store,
-            &self.config.schema,
+            &self.config,
             &rights,
             id,
             &filter.resolve_request(&self.config.schema),
@@ -75,7 +74,7 @@ impl ReadView {
 
 pub(crate) fn evaluate<R: Records>(
     records: &R,
-    schema: &Schema,
+    config: &Configuration,
     rights: &Table,
     id: u64,
     filter: &ResolvedFilter,
@@ -85,8 +84,8 @@ pub(crate) fn evaluate<R: Records>(
     let bytes = records.record(ID2ENTRY, &tables::id_key(id), <[u8]>::to_vec)?.ok_or_else(lost)?;
     let entry =
         StoredEntry::parse(&bytes).map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))?;
-    let whole = FullEntry::new(records, schema, id, &entry);
+    let whole = FullEntry::new(records, &config.schema, id, &entry);
     let dn = || dit::dn_text(records, id)?.ok_or_else(lost);
-    Candidate { rights, virtuals: &OnceCell::new(), whole, inherited: None, dn }
+    Candidate { rights, virtuals: &config.virtuals, whole, inherited: None, dn }
         .evaluate(filter, groups, &mut { LOOKS_AT_ONCE })
 }

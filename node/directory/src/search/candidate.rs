@@ -84,7 +84,7 @@ fn any_value_of_name(dn: &str, schema: &Schema, visit: &mut dyn FnMut(AttrId, &[
 pub(crate) struct Candidate<'a, R, N> {
     pub(crate) rights: &'a Table,
     /// Initialised by the first filter item that needs it.
-    pub(crate) virtuals: &'a OnceCell<Virtuals>,
+    pub(crate) virtuals: &'a Virtuals,
     pub(crate) whole: FullEntry<'a, R>,
     /// Its collective attributes.
     pub(crate) inherited: Option<Entry>,
@@ -141,8 +141,7 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> Candidate<'_, R, N> 
     }
 
     fn any_virtual(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
-        let virtuals = self.virtuals.get_or_init(|| Virtuals::of(self.whole.schema));
-        let computed = virtuals.tested(test).and_then(|(id, kind)| Some((id, self.virtual_value(kind)?)));
+        let computed = self.virtuals.tested(test).and_then(|(id, kind)| Some((id, self.virtual_value(kind)?)));
         computed.is_some_and(|(id, value)| self.may_search(id, &[], &value) && visit(id, &value))
             || self.inherited.as_ref().is_some_and(|inherited| inherited.any_value(test, visit))
     }

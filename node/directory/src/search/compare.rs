@@ -7,7 +7,6 @@ use crate::state::view::ReadView;
 use crate::tree::description::{attribute_type, parse_description};
 use crate::tree::records::Published;
 use crate::tree::tables::{self, ID2ENTRY};
-use crate::tree::virtuals::Virtuals;
 use crate::tree::{out_of_line, stored};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::matching::{CertificateId, MatchingRule};
@@ -54,7 +53,7 @@ impl ReadView {
             Some(certificate) => certificate.matches(own),
             None => rule.normalize(own, schema).is_ok_and(|own| own == wanted),
         };
-        let virtuals = Virtuals::of(schema);
+        let virtuals = self.config.virtuals;
         let groups = self.groups(&asker).filter(|_| description.options.is_empty());
         let inherits = description.options.is_empty() && !self.collections()?.is_empty();
         let mut inherited = if inherits { self.inherited(name, &entry)? } else { Entry::new() };

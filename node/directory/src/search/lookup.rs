@@ -160,7 +160,9 @@ impl ReadView {
             passwords.push(copy);
         };
         if settings.is_admin(name) {
-            Some(settings.admin_password()).filter(|password| !password.is_empty()).into_iter().for_each(keep);
+            if !settings.admin_password().is_empty() {
+                keep(settings.admin_password());
+            }
             return Ok(Some(BindTarget { identity: Identity::Admin, passwords, account: None }));
         }
         let Resolved::Found { id } = dit::resolve(&self.store, settings.naming_contexts(), name)? else {

@@ -10,7 +10,6 @@ use crate::index::IndexTypes;
 use crate::index::keys::{has_same_keys, ordering_kind};
 use crate::index::record::{Kind, ORDERED_MAX};
 use crate::state::view::ReadView;
-use crate::tree::virtuals::Virtuals;
 use bindery_model::entry::AttributeDescription;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
@@ -174,7 +173,7 @@ impl Order {
         let Part { test, rule, .. } = &self.0[0];
         let attribute = view.schema().attribute_by_id(test.named?)?;
         let ready = |types| view.indexes().ready(attribute.id, types);
-        if Virtuals::of(view.schema()).get(attribute.id).is_some() {
+        if view.config.virtuals.get(attribute.id).is_some() {
             return None;
         }
         let ordered = ready(IndexTypes::ORDERING).filter(|_| attribute.ordering == Some(*rule));

@@ -15,12 +15,10 @@ use crate::tree::full_entry::FullEntry;
 use crate::tree::records::Published;
 use crate::tree::stored;
 use crate::tree::tables::ROOT_ID;
-use crate::tree::virtuals::Virtuals;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{EntryValues, ResolvedFilter, Tri, WideFilter};
 use bindery_model::schema::AttrId;
-use std::cell::OnceCell;
 use std::sync::OnceLock;
 
 /// An entry with more stored bytes counts as large, whatever its values are.
@@ -46,7 +44,6 @@ pub(super) struct Presenter<'a> {
     pub(super) filter: &'a ResolvedFilter,
     wide: &'a OnceLock<Option<WideFilter>>,
     pub(super) selection: Selection,
-    virtuals: OnceCell<Virtuals>,
     groups: Option<Groups<'a, Published>>,
     pub(super) tests_groups: bool,
     inherits: bool,
@@ -73,7 +70,6 @@ impl<'a> Presenter<'a> {
             filter,
             wide,
             selection,
-            virtuals: OnceCell::new(),
             groups: view.groups(asker),
             tests_groups,
             inherits,
@@ -118,7 +114,13 @@ impl<'a> Presenter<'a> {
         if let Some(inherited) = &mut inherited {
             shown.rights.restrict(inherited, Rights::SEARCH, self.view.schema());
         }
-        Ok(Candidate { rights: shown.rights, virtuals: &self.virtuals, whole: self.values(shown), inherited, dn })
+        Ok(Candidate {
+            rights: shown.rights,
+            virtuals: &self.view.config.virtuals,
+            whole: self.values(shown),
+            inherited,
+            dn,
+        })
     }
 
     /// Writes the entry's position in `order` to `key`. Adds the values examined to `looks`.
@@ -142,7 +144,7 @@ impl<'a> Presenter<'a> {
         let (filter, dn) = (groups.source.rules.assume(self.filter, true), || Ok(dn.to_owned()));
         let candidate = Candidate {
             rights: shown.rights,
-            virtuals: &self.virtuals,
+            virtuals: &self.view.config.virtuals,
             whole: self.values(shown),
             inherited: None,
             dn,
@@ -252,11 +254,9 @@ impl<'a> Presenter<'a> {
     }
 
     fn add_operational(&self, shown: &Shown<'_>, dn: &str, computed: &mut Entry) -> Result<(), DirectoryError> {
-        let (view, schema) = (self.view, &*self.view.config.schema);
+        let view = self.view;
         let mut push = |id, value| computed.push(AttributeDescription::plain(id), value);
-        for (kind, id) in
-            self.virtuals.get_or_init(|| Virtuals::of(schema)).all().filter(|(_, id)| self.wants_operational(*id))
-        {
+        for (kind, id) in view.config.virtuals.all().filter(|(_, id)| self.wants_operational(*id)) {
             push(id, kind.value(&view.store, shown.id, dn)?);
         }
         if let Some(groups) = self
@@ -273,7 +273,7 @@ impl<'a> Presenter<'a> {
         // Monitoring compares this value with that of a slapd replica.
         if shown.entry.parent() == ROOT_ID
             && let Some(history) = &view.history
-            && let Some(id) = schema.attribute_id(b"contextCSN").filter(|id| self.is_named(*id))
+            && let Some(id) = view.schema().attribute_id(b"contextCSN").filter(|id| self.is_named(*id))
         {
             push(id, history.head.mark.to_csn().into());
         }

@@ -30,10 +30,8 @@ impl Workspace {
         self.0.is_empty()
     }
 
-    pub(super) fn release_if(&mut self, is_due: bool) {
-        if is_due {
-            self.0 = Vec::new();
-        }
+    pub(super) fn release(&mut self) {
+        self.0 = Vec::new();
     }
 }
 
@@ -91,11 +89,14 @@ impl ArgonHash {
     pub fn verify(&self, clear: &[u8], workspace: &mut Workspace) -> Verdict {
         let (mut derived, blocks) = (vec![0; self.hash.len()], self.context.params().block_count());
         if workspace.0.len() < blocks {
-            workspace.release_if(true);
+            // The old and the new memory must not exist together.
+            workspace.release();
             workspace.0 = vec![Block::default(); blocks];
         }
         let hashed = self.context.hash_password_into_with_memory(clear, &self.salt, &mut derived, &mut workspace.0);
-        workspace.release_if(self.memory_kib() > MEMORY_KIB);
+        if self.memory_kib() > MEMORY_KIB {
+            workspace.release();
+        }
         match hashed {
             Ok(()) => compare(&self.hash, &derived),
             // The salt is shorter than the algorithm allows.

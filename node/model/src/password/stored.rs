@@ -135,7 +135,9 @@ impl<'a> Stored<'a> {
             Self::Scram(secret) => secret.verify(clear),
             Self::Crypt(hash) => {
                 // yescrypt allocates its own memory, and the caller has no budget for both.
-                workspace.release_if(hash.memory_kib() > 0);
+                if hash.memory_kib() > 0 {
+                    workspace.release();
+                }
                 hash.verify(clear)
             }
         }

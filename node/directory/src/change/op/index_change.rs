@@ -11,7 +11,6 @@ use crate::index::types::IndexTypes;
 use crate::state::meta;
 use crate::state::view::ReadView;
 use crate::tree::tables::{self, FIRST_ENTRY_ID, ID2ENTRY, META};
-use crate::tree::virtuals::Virtuals;
 use bindery_model::schema::{AttributeType, Schema};
 use bindery_store::TreeId;
 use std::sync::Arc;
@@ -33,7 +32,7 @@ pub fn prepare_add(
 ) -> Result<Command, OpError> {
     let change = prepare(view, identity, attribute, types)?;
     let attribute = wanted(view.schema(), &change)?.0;
-    if Virtuals::of(view.schema()).get(attribute.id).is_some() {
+    if view.config.virtuals.get(attribute.id).is_some() {
         let what = format!("{} is computed when it is asked for and cannot have an index", attribute.name());
         return Err(OpError::new(OpErrorKind::UnwillingToPerform, what));
     }
