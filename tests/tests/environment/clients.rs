@@ -102,6 +102,29 @@ fn a_reader_that_stalls_releases_its_version_and_can_continue() {
 }
 
 #[test]
+fn a_connection_on_borrowed_memory_is_closed_if_it_stalls_among_many() {
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    // The answer exceeds what the kernel buffers.
+    const ENTRIES: usize = 60;
+    let filled = |n| person(&format!("u{n}"), HASH).replace("\n\n", &format!("\naudio: {}\n\n", "x".repeat(200_000)));
+    let ldif = TOP.to_owned() + &(0..ENTRIES).map(filled).collect::<String>();
+    let cluster = loaded(ClusterOptions { memory: "160MiB".into(), ..single() }, &ldif);
+    let (node, everybody) = (&cluster.nodes[0], search(SUFFIX, "(uid=*)"));
+    // The first 750 connections have memory of their own. The budget for unsent answers holds
+    // fewer than 20 of these entries.
+    let mut clients: Vec<Client> = (0..780).map(|_| login(node, "u0")).collect();
+    let mut lean = clients.split_off(755);
+    let ids: Vec<i32> = lean.iter_mut().map(|client| client.send_search(&everybody).unwrap()).collect();
+    eventually(node, |node| node.output().contains("the client does not read its responses"));
+    let id = clients[0].send_search(&everybody).unwrap();
+    std::thread::sleep(Duration::from_millis(500));
+    assert_eq!(clients[0].receive_found(id).unwrap().ok().entries.len(), ENTRIES);
+    assert!(lean.iter_mut().zip(ids).any(|(client, id)| client.receive_found(id).is_err()));
+    assert!(clients.iter_mut().all(|client| client.who_am_i().is_ok()), "another one was closed");
+}
+
+#[test]
 fn every_listener_pauses_while_descriptors_are_used_up() {
     let cluster = ProcessCluster::start(single());
     let node = &cluster.nodes[0];
