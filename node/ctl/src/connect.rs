@@ -14,7 +14,7 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 use crate::error::CtlError;
 use crate::tls::{Authorities, ClientTls, KeyPair, speaks_tls};
@@ -274,6 +274,7 @@ impl Connection {
         describe: impl Fn(&Status) -> CtlError,
         deadline: Deadline,
     ) -> Result<T, CtlError> {
+        let mut earlier = None;
         loop {
             let mut request = Request::new(message.clone());
             if deadline == Deadline::Answer {
@@ -283,12 +284,18 @@ impl Connection {
             let answer = tokio::time::timeout(timeout, call(&mut self.client, request)).await;
             let error = match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
                 Ok(reply) => return Ok(reply.into_inner()),
+                // The user has relied on the socket, and the address behind it wants a login. Only
+                // the socket's error says what is wrong.
+                Err(status) if status.code() == Code::Unauthenticated && self.dialer.credentials.0.is_none() => {
+                    return Err(earlier.unwrap_or_else(|| describe(&status)));
+                }
                 Err(status) => describe(&status),
             };
             if !matches!(error, CtlError::Unreachable(_)) || self.dialer.targets.is_empty() {
                 return Err(error);
             }
             self.dialer.failures.push_str(&format!("\n  {}: {error}", self.target));
+            earlier = Some(error);
             *self = std::mem::take(&mut self.dialer).connect().await?;
         }
     }

@@ -146,3 +146,15 @@ fn a_replacement_ends_when_the_new_node_dies() {
     new.kill();
     fails(&replacing.wait_with_output().unwrap(), "no longer answers");
 }
+
+#[test]
+fn a_command_that_fails_over_to_an_address_still_reports_the_lost_quorum() {
+    let mut cluster = ProcessCluster::three();
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    let node = &cluster.nodes[0];
+    // The first change after the kills may have an unknown outcome, which ends the command.
+    eventually(node, |node| text(&node.admin(&["config", "set", "log.access", "on"])).contains("not applied"));
+    let output = node.admin(&["config", "set", "log.access", "on", "--endpoint", &node.grpc.to_string()]);
+    fails(&output, "not applied");
+    assert_eq!(output.status.code(), Some(3));
+}
