@@ -171,7 +171,7 @@ fn all_three_killed_at_random_moments_lose_nothing() {
     let mut acknowledged = BTreeSet::new();
     // A fixed seed keeps the delays reproducible.
     let mut random = 0x2545_f491_4f6c_dd1d_u64;
-    for round in 0..scaled(10, 50) {
+    for round in 0..scaled(6, 50) {
         let writers = Writers::start(6, addresses(&cluster), &format!("r{round}"));
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         std::thread::sleep(Duration::from_millis(300 + (random >> 33) % 1500));

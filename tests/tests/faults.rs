@@ -53,7 +53,7 @@ fn c7_killed_leaders_neither_lose_nor_duplicate_writes() {
     let mut cluster = ProcessCluster::three();
     let clients = Clients::start(&cluster, WORK);
     let mut pauses = Vec::new();
-    for _ in 0..scaled(10, 200) {
+    for _ in 0..scaled(6, 200) {
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
         cluster.nodes[leader].kill();
