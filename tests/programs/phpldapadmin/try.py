@@ -14,7 +14,7 @@ b = mechanicalsoup.StatefulBrowser()
 def expect(what: str, wanted: str, page: Response) -> None:
     global failed
     text = re.sub(r"\s+", " ", page.text)
-    trouble = re.search(r"(Fatal error|Warning: (?!This web)|Error number|LDAP said|Unrecognized error|E_\w+).{0,200}", text)
+    trouble = re.search(r"(Fatal error|Warning: (?!This web)|Error number|LDAP said|Unrecognized error|\bE_\w+).{0,200}", text)
     if re.search(wanted, text) and not trouble:
         print("ok   ", what)
     else:
