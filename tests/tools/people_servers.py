@@ -15,6 +15,11 @@ SUFFIX = "dc=example,dc=com"
 ADMIN, PASSWORD = f"cn=admin,{SUFFIX}", "secret"
 
 
+def tool(name: str, port: int) -> list[str]:
+    """Returns the command line that runs one of ldap-utils as the administrator."""
+    return [name, "-x", "-H", f"ldap://127.0.0.1:{port}", "-D", ADMIN, "-w", PASSWORD]
+
+
 class People:
     """The data in `folder`. All servers end with `stack`."""
 
@@ -32,7 +37,7 @@ class People:
         process = subprocess.Popen(command, stderr=subprocess.DEVNULL, env=ENVIRONMENT)
         self.stack.callback(process.wait)
         self.stack.callback(process.kill)
-        probe = ["ldapsearch", "-x", "-H", f"ldap://127.0.0.1:{port}", "-D", ADMIN, "-w", PASSWORD, "-s", "base", "-b", ""]
+        probe = [*tool("ldapsearch", port), "-s", "base", "-b", ""]
         while subprocess.run(probe, capture_output=True, env=ENVIRONMENT).returncode:
             if process.poll() is not None:
                 raise Broken(f"{command[0]} has ended with status {process.returncode}")

@@ -21,6 +21,17 @@ fn cpu_s(node: &Node) -> f64 {
     metric(node, "process_cpu_seconds_total")
 }
 
+fn raise_file_limit() {
+    let files = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+}
+
+/// Returns the LDIF of people that have a value of `bytes` in `audio`.
+fn large_people(count: usize, bytes: usize) -> String {
+    let filled = |n| person(&format!("u{n}"), HASH).replace("\n\n", &format!("\naudio: {}\n\n", "x".repeat(bytes)));
+    TOP.to_owned() + &(0..count).map(filled).collect::<String>()
+}
+
 /// Returns a filter that no index serves and no entry matches.
 fn unindexed(terms: usize) -> String {
     format!("(|{})", (0..terms).map(|n| format!("(cn:caseExactMatch:=x{n})")).collect::<String>())
@@ -28,8 +39,7 @@ fn unindexed(terms: usize) -> String {
 
 #[test]
 fn logins_stay_fast_beside_a_thousand_unindexed_searches() {
-    let files = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    raise_file_limit();
     let cluster = loaded(ClusterOptions { memory: "512MiB".into(), ..single() }, &people(scaled(10_000, 100_000)));
     let node = &cluster.nodes[0];
     let costly = search(SUFFIX, &unindexed(2));
@@ -82,8 +92,7 @@ fn u86_a_search_ends_when_its_client_disconnects() {
 #[test]
 fn a_reader_that_stalls_releases_its_version_and_can_continue() {
     const ENTRIES: usize = 400;
-    let filled = |n| person(&format!("u{n}"), HASH).replace("\n\n", &format!("\naudio: {}\n\n", "x".repeat(60_000)));
-    let ldif = TOP.to_owned() + &(0..ENTRIES).map(filled).collect::<String>();
+    let ldif = large_people(ENTRIES, 60_000);
     let cluster = loaded(ClusterOptions { extra: "[raft]\ncheckpoint_s = 1\n".into(), ..single() }, &ldif);
     let node = &cluster.nodes[0];
     let (mut reader, mut writer) = (login(node, "u0"), Client::admin(node.ldap).unwrap());
@@ -103,12 +112,10 @@ fn a_reader_that_stalls_releases_its_version_and_can_continue() {
 
 #[test]
 fn a_connection_on_borrowed_memory_is_closed_if_it_stalls_among_many() {
-    let files = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
+    raise_file_limit();
     // The answer exceeds what the kernel buffers.
     const ENTRIES: usize = 60;
-    let filled = |n| person(&format!("u{n}"), HASH).replace("\n\n", &format!("\naudio: {}\n\n", "x".repeat(200_000)));
-    let ldif = TOP.to_owned() + &(0..ENTRIES).map(filled).collect::<String>();
+    let ldif = large_people(ENTRIES, 200_000);
     let cluster = loaded(ClusterOptions { memory: "160MiB".into(), ..single() }, &ldif);
     let (node, everybody) = (&cluster.nodes[0], search(SUFFIX, "(uid=*)"));
     // The first 750 connections have memory of their own. The budget for unsent answers holds
