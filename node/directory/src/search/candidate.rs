@@ -83,7 +83,6 @@ fn any_value_of_name(dn: &str, schema: &Schema, visit: &mut dyn FnMut(AttrId, &[
 /// An entry as a filter sees it, restricted to the attributes that the requester may search.
 pub(crate) struct Candidate<'a, R, N> {
     pub(crate) rights: &'a Table,
-    /// Initialised by the first filter item that needs it.
     pub(crate) virtuals: &'a Virtuals,
     pub(crate) whole: FullEntry<'a, R>,
     /// Its collective attributes.
