@@ -97,3 +97,9 @@ pub(crate) fn log_id(position: &LogPosition) -> LogId {
 pub(crate) fn make_log_id(term: u64, leader: u64, index: u64) -> LogId {
     LogId::new(LeaderId { term, node_id: leader }, index)
 }
+
+/// Returns a vote with which node `me` rejects every leader and candidate below `leader`.
+pub(crate) fn vote_no_lower_than(leader: LeaderId, me: u64) -> Vote {
+    // A vote for itself would make the node a candidate. No node has the id `u64::MAX`.
+    Vote::new(leader.term, if leader.node_id == me { u64::MAX } else { leader.node_id })
+}

@@ -14,7 +14,7 @@ use crate::core::applier::Applier;
 use crate::core::apply::ApplyState;
 use crate::core::state_machine::{Raft, StateMachine};
 use crate::data_dir::identity::{IdentityStore, Membership};
-use crate::data_dir::log::open_log;
+use crate::data_dir::log::{open_log, reconcile_log};
 use crate::error::StartError;
 use crate::freshness::Freshness;
 use crate::machine::Machine;
@@ -164,6 +164,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         let inner = inner.clone();
         blocking.run(move || open_log(&inner.options, &mut inner.identity.lock(), member)).await?
     };
+    reconcile_log(&inner.options, &log, &*inner.machine, member.node_id).await?;
     let apply = Arc::new(ApplyState::new(inner.machine.clone(), blocking.clone()));
     let addresses = Addresses::new(inner.options.peers.clone());
     let freshness = Arc::new(Freshness::new(inner.identity.lock().is_new()));

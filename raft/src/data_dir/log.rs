@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use super::identity::{IdentityStore, Membership};
 use crate::error::StartError;
 use crate::log::{LogError, LogIdentity, LogStore, StoreOptions};
+use crate::machine::Machine;
 use crate::options::Options;
+use crate::types::log_id;
 
 fn log_path(options: &Options) -> PathBuf {
     options.data_dir.join("log")
@@ -48,4 +50,16 @@ pub(crate) fn open_log(
         .update(|i| i.log_in_use = true)
         .map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
     Ok(log)
+}
+
+/// Removes what contradicts the machine's state from the log of node `me`. Must precede any use of
+/// the log's entries.
+pub(crate) async fn reconcile_log(
+    options: &Options,
+    log: &LogStore,
+    machine: &dyn Machine,
+    me: u64,
+) -> Result<(), StartError> {
+    let Some(applied) = machine.applied().position else { return Ok(()) };
+    log.reconcile(log_id(&applied), me).await.map_err(|source| StartError::Io { path: log_path(options), source })
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use super::identity::{self, IdentityStore};
-use super::log::open_log;
+use super::log::{open_log, reconcile_log};
 use crate::clock::Randomness;
 use crate::codec::hex;
 use crate::core::apply::committed;
@@ -24,7 +24,7 @@ const BATCH_BYTES: usize = 1 << 20;
 /// # Errors
 /// Fails if the data directory does not belong to a member, or its log is corrupt.
 pub async fn log_origin(options: &Options, randomness: &dyn Randomness) -> Result<u64, StartError> {
-    let log = open_member_log(options, randomness)?;
+    let (log, _) = open_member_log(options, randomness)?;
     let (purged, _) = log.range();
     log.close().await.map_err(|error| StartError::Core(error.to_string()))?;
     Ok(purged.map_or(0, |purged| purged.index))
@@ -36,14 +36,15 @@ pub fn stored_cluster_id(options: &Options) -> Option<String> {
     identity::peek(&*options.files, &options.data_dir).map(|member| hex(&member.cluster_id))
 }
 
-fn open_member_log(options: &Options, randomness: &dyn Randomness) -> Result<LogStore, StartError> {
+/// Returns the log and the member's id.
+fn open_member_log(options: &Options, randomness: &dyn Randomness) -> Result<(LogStore, u64), StartError> {
     let mut identity = IdentityStore::open(options.files.clone(), &options.data_dir, &options.name, randomness)?;
     let Some(member) = identity.get().member else {
         return Err(StartError::Options(
             "this node has never been part of a cluster: there is nothing to recover".into(),
         ));
     };
-    open_log(options, &mut identity, member)
+    Ok((open_log(options, &mut identity, member)?, member.node_id))
 }
 
 /// Applies all log entries that `machine` has not applied yet. Returns the first index that the
@@ -57,7 +58,8 @@ pub async fn apply_whole_log(
     machine: Arc<dyn Machine>,
     randomness: &dyn Randomness,
 ) -> Result<(u64, Option<u64>), StartError> {
-    let log = open_member_log(options, randomness)?;
+    let (log, me) = open_member_log(options, randomness)?;
+    reconcile_log(options, &log, &*machine, me).await?;
     let failed = StartError::Core;
     let first = machine.applied().position.map_or(0, |position| position.index + 1);
     if let (Some(purged), _) = log.range()

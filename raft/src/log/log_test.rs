@@ -434,3 +434,41 @@ async fn opening_with_the_wrong_kind_reports_the_actual_kind() {
         }
     }
 }
+
+#[tokio::test]
+async fn reconciling_removes_exactly_the_entries_that_a_fetched_state_contradicts() {
+    let id = |term, index| make_log_id(term, 1, index);
+    // Entries 0 to 4 are from term 2, and 5 to 9 from term 4.
+    let entries: Vec<Entry> = (0..10).map(|index| entry(if index < 5 { 2 } else { 4 }, index, 300)).collect();
+    // The purge point, the state, the number of entries that remain, and the vote's term afterwards.
+    let cases = [
+        (None, id(4, 7), 10, 4),
+        (Some(id(4, 7)), id(4, 7), 10, 4),
+        (None, id(4, 20), 10, 4),
+        (None, id(5, 20), 10, 5),
+        (None, id(5, 9), 9, 5),
+        (None, id(5, 7), 7, 5),
+        (Some(id(4, 6)), id(5, 7), 7, 5),
+        // A later leader can commit an entry of an earlier term than those in this log.
+        (None, id(3, 7), 5, 4),
+        (Some(id(2, 4)), id(3, 20), 5, 4),
+        (None, id(1, 3), 0, 4),
+    ];
+    for (kind, (purged, applied, remaining, term)) in KINDS.into_iter().cycle().zip(cases) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(&dir.path().join("log"), kind, false).unwrap();
+        log.save_vote(&vote(4)).await.unwrap();
+        assert!(append(&mut log, entries.clone()).await);
+        if let Some(purged) = purged {
+            log.purge(purged).await.unwrap();
+        }
+        // The second call is that of a node that has crashed before openraft could purge.
+        for _ in 0..2 {
+            log.reconcile(applied, 2).await.unwrap();
+            let first = purged.map_or(0, |purged| purged.index as usize + 1);
+            assert_eq!(all(&mut log).await, entries[first..remaining], "{applied}");
+            assert_eq!(log.range().1, entries[..remaining].last().map(|entry| entry.log_id), "{applied}");
+            assert_eq!(log.vote(), Some(vote(term)), "{applied}");
+        }
+    }
+}

@@ -13,7 +13,7 @@ use crate::options::DiskHistory;
 use crate::rpc::client::MIN_VOTE_TIMEOUT;
 use crate::state::inner::Inner;
 use crate::state::running::Running;
-use crate::types::{Vote, log_id};
+use crate::types::{Vote, log_id, vote_no_lower_than};
 
 /// A normal start completes all steps within this time, including an election.
 const USUAL_START: Duration = Duration::from_secs(2);
@@ -113,9 +113,7 @@ impl Running {
         let Some(highest) = highest.map(|vote| vote.leader_id).filter(|highest| Some(*highest) > own) else {
             return true;
         };
-        // A vote for itself would make this node a candidate. No node has the id `u64::MAX`.
-        let node_id = if highest.node_id == self.id { u64::MAX } else { highest.node_id };
-        let vote = Vote::new(highest.term, node_id);
+        let vote = vote_no_lower_than(highest, self.id);
         let request = VoteRequest { vote, last_log_id: self.log.range().1, leadership_transfer: true };
         self.raft.vote(request).await.is_ok_and(|response| response.vote.leader_id >= highest)
     }

@@ -3,27 +3,34 @@
 use std::os::unix::fs::FileExt;
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, stop_equal};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, signal, stop_equal};
+use rustix::process::Signal;
 
 use crate::support::*;
 
 const PEOPLE: usize = 600;
 const MARKER: &str = "Marker-Of-The-Rotten-Page";
+/// A node cannot open its store without the schema.
+const IN_THE_SCHEMA: &str = "NAME 'telephoneNumber'";
 
-/// Starts a cluster, and restarts its last node with a bit flipped in every occurrence of `text`
-/// in its store.
-fn damaged(options: ClusterOptions, text: &str) -> ProcessCluster {
-    let ldif = people(PEOPLE).replace("sn: u300\n", &format!("sn: u300\ndescription: {MARKER}\n"));
-    let mut cluster = loaded(options, &ldif);
-    cluster.equal_dumps();
-    let node = cluster.nodes.last_mut().unwrap();
-    node.stop();
+/// Flips a bit in every occurrence of `text` in the store of a stopped node.
+fn flip_bits(node: &Node, text: &str) {
     let path = node.data().join("store/store");
     let (bytes, store) = (std::fs::read(&path).unwrap(), std::fs::File::options().write(true).open(&path).unwrap());
     let places: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(text.as_bytes())).collect();
     assert!(!places.is_empty());
     places.into_iter().for_each(|at| store.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap());
     store.sync_all().unwrap();
+}
+
+/// Starts a cluster, and restarts its last node with `text` damaged in its store.
+fn damaged(options: ClusterOptions, text: &str) -> ProcessCluster {
+    let ldif = people(PEOPLE).replace("sn: u300\n", &format!("sn: u300\ndescription: {MARKER}\n"));
+    let mut cluster = loaded(options, &ldif);
+    cluster.equal_dumps();
+    let node = cluster.nodes.last_mut().unwrap();
+    node.stop();
+    flip_bits(node, text);
     node.start();
     eventually(node, |node| answers(node, "/ready?write", 200, ""));
     cluster
@@ -62,7 +69,32 @@ fn u87_a_write_to_a_damaged_page_succeeds_even_on_the_leader() {
 
 #[test]
 fn u87_a_store_that_is_too_damaged_to_open_is_replaced() {
-    is_repaired(damaged(ClusterOptions::default(), "NAME 'telephoneNumber'"), PEOPLE);
+    is_repaired(damaged(ClusterOptions::default(), IN_THE_SCHEMA), PEOPLE);
+}
+
+#[test]
+fn a_former_leader_whose_store_is_replaced_discards_its_uncommitted_entries() {
+    let mut cluster = loaded(ClusterOptions::default(), &people(PEOPLE));
+    cluster.equal_dumps();
+    cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", "node3"]);
+    let [others @ .., leader] = &mut cluster.nodes[..] else { unreachable!() };
+    let clients: Vec<Client> = (0..20).map(|_| Client::admin(leader.ldap).unwrap()).collect();
+    // Paused followers keep their connections open, so the leader still appends these deletions.
+    others.iter().for_each(|node| signal(node.pid(), Signal::STOP));
+    std::thread::scope(|scope| {
+        for (number, mut client) in (1..).zip(clients) {
+            scope.spawn(move || assert_ne!(client.delete(&dn(&format!("u{number}"))).unwrap().code, 0));
+        }
+    });
+    others.iter_mut().for_each(Node::kill);
+    leader.stop();
+    flip_bits(leader, IN_THE_SCHEMA);
+    others.iter_mut().for_each(Node::start);
+    eventually(&others[0], |node| answers(node, "/ready?write", 200, ""));
+    Client::admin(others[0].ldap).unwrap().delete(&dn("u300")).unwrap().ok();
+    leader.start();
+    eventually(leader, |node| node.output().contains("discarding the end of the log"));
+    is_repaired(cluster, PEOPLE - 1);
 }
 
 #[test]
