@@ -4,6 +4,8 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 use crate::client::{Client, search};
 use crate::http;
 use crate::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
@@ -78,6 +80,17 @@ pub fn found(node: &Node, filter: &str) -> Option<usize> {
 
 pub fn answers(node: &Node, path: &str, status: u16, text: &str) -> bool {
     http::get(node.http, path).is_ok_and(|answer| answer.0 == status && answer.1.contains(text))
+}
+
+pub fn metric(node: &Node, name: &str) -> f64 {
+    http::metric(&http::get(node.http, "/metrics").unwrap().1, name).unwrap()
+}
+
+/// Lets this process open as many files as it may, and returns that number if it is finite.
+pub fn raise_file_limit() -> Option<u64> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
+    maximum
 }
 
 pub fn bindery(arguments: &[&str]) -> Command {

@@ -6,24 +6,14 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::http;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
 use bindery_wire::request::ChangeOperation::Replace;
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
 use crate::support::*;
 
-fn metric(node: &Node, name: &str) -> f64 {
-    http::metric(&http::get(node.http, "/metrics").unwrap().1, name).unwrap()
-}
-
 fn cpu_s(node: &Node) -> f64 {
     metric(node, "process_cpu_seconds_total")
-}
-
-fn raise_file_limit() {
-    let files = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
 }
 
 /// Returns the LDIF of people that have a value of `bytes` in `audio`.

@@ -4,17 +4,10 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::http;
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, SUFFIX};
 use bindery_wire::request::ChangeOperation::Replace;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::support::*;
-
-fn metric(node: &Node, name: &str) -> usize {
-    let metrics = http::get(node.http, "/metrics").unwrap().1;
-    metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok()).unwrap()
-}
 
 fn median_login(node: &Node) -> Duration {
     let mut times: Vec<Duration> = (0..201)
@@ -31,8 +24,7 @@ fn median_login(node: &Node) -> Duration {
 
 #[test]
 fn thousands_of_idle_connections_fit_and_slow_down_nobody() {
-    let files = getrlimit(Resource::Nofile).maximum;
-    setrlimit(Resource::Nofile, Rlimit { current: files, maximum: files }).unwrap();
+    let files = raise_file_limit();
     // Other tests of this process need files too.
     let count = scaled(3000, 20_000).min(files.map_or(usize::MAX, |files| files as usize - scaled(1000, 400)));
     let cluster = loaded(ClusterOptions { memory: "512MiB".into(), ..single() }, &people(200));
@@ -91,8 +83,8 @@ fn changing_a_description_does_not_read_the_photo() {
     cluster.nodes[0].start();
     cluster.wait_ready(Duration::from_secs(60));
     let node = &cluster.nodes[0];
-    let before = metric(node, "bindery_store_read_bytes_total");
+    let before = metric(node, "bindery_store_read_bytes_total") as usize;
     Client::admin(node.ldap).unwrap().modify(&dn("u0"), &[(Replace, "description", &["new"])]).unwrap().ok();
-    let read = metric(node, "bindery_store_read_bytes_total") - before;
+    let read = metric(node, "bindery_store_read_bytes_total") as usize - before;
     assert!(read < 1 << 20, "{read}");
 }

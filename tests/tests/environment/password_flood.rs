@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use bindery_model::password::Scheme;
 use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
-use bindery_tests::http;
 use bindery_tests::process::{ClusterOptions, Node};
 
 use crate::support::*;
@@ -17,8 +16,7 @@ const GUESSERS: usize = 48;
 const VICTIMS: usize = 500;
 
 fn log_index(node: &Node) -> usize {
-    let metrics = http::get(node.http, "/metrics").unwrap().1;
-    metrics.lines().find_map(|line| line.strip_prefix("bindery_raft_applied_index ")?.parse().ok()).unwrap()
+    metric(node, "bindery_raft_applied_index") as usize
 }
 
 /// Tries existing and unknown names until the node is gone. Every other guesser reconnects for
@@ -41,7 +39,7 @@ fn p99(mut times: Vec<Duration>) -> Duration {
 }
 
 /// The honest clients have the worst position: the guessers' address, and a new connection for
-/// every login. One has a fast hash. The other's needs the pool, and can take 50 ms by itself.
+/// every login. One has a fast hash. The other has the default, which needs the pool.
 fn flood(hashes: &[&str], policy: Option<&str>) {
     let own = String::from_utf8(Scheme::Argon2id.hash(b"secret", [7; 16])).unwrap();
     let victims: String = (0..VICTIMS).map(|n| person(&format!("v{n}"), hashes[n % hashes.len()])).collect();
@@ -85,8 +83,7 @@ fn flood(hashes: &[&str], policy: Option<&str>) {
     assert!(refused < logins * GUESSERS / 3);
     has(&node.output(), "a flood of failed logins");
     if scaled(0, 1) == 1 {
-        assert!(fast < Duration::from_millis(50));
-        assert!(argon < quiet + Duration::from_millis(50));
+        assert!(fast.max(argon) < Duration::from_millis(50));
     }
 }
 

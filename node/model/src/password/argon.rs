@@ -1,6 +1,7 @@
 //! `{ARGON2}` followed by a PHC string (RFC 9106), the format of OpenLDAP's pw-argon2.
 
-use argon2::{Algorithm, Argon2, Block, Params, Version};
+use argon2_rust::params::{Memory, TagLen};
+use argon2_rust::{Algorithm, Argon2, Error, Params, Version};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
@@ -19,24 +20,8 @@ const MAX_OUTPUT_BYTES: usize = 512;
 /// RFC 9106 3.1 allows 4 bytes, but a wrong password could match so short a hash by chance.
 const MIN_OUTPUT_BYTES: usize = 16;
 
-/// Keeps the memory of one Argon2 hash for the next, since mapping it takes a quarter of the time.
-/// It keeps at most as much as a new hash needs.
-#[derive(Default)]
-pub struct Workspace(Vec<Block>);
-
-impl Workspace {
-    /// Returns whether the workspace holds no memory.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(super) fn release(&mut self) {
-        self.0 = Vec::new();
-    }
-}
-
 pub(super) struct ArgonHash {
-    context: Argon2<'static>,
+    context: Argon2,
     salt: Vec<u8>,
     hash: Vec<u8>,
 }
@@ -72,37 +57,35 @@ impl ArgonHash {
         if hash.len() < MIN_OUTPUT_BYTES {
             return Err(Verdict::Malformed);
         }
-        let params = Params::new(memory_kib, passes, lanes, Some(hash.len())).map_err(|_| Verdict::Malformed)?;
+        let params = params_of(memory_kib, passes, lanes, hash.len()).map_err(|_| Verdict::Malformed)?;
         Ok(Self { context: Argon2::new(algorithm, version, params), salt, hash })
     }
 
     /// Returns whether verifying costs several times as much as [`hash_argon2id`].
     pub fn is_costly(&self) -> bool {
         let params = self.context.params();
-        params.m_cost() > 2 * MEMORY_KIB || params.m_cost() * params.t_cost() > 4 * MEMORY_KIB * PASSES
+        params.memory_kib() > 2 * MEMORY_KIB || params.memory_kib() * params.passes() > 4 * MEMORY_KIB * PASSES
     }
 
     pub fn memory_kib(&self) -> u32 {
-        self.context.params().m_cost()
+        self.context.params().memory_kib()
     }
 
-    pub fn verify(&self, clear: &[u8], workspace: &mut Workspace) -> Verdict {
-        let (mut derived, blocks) = (vec![0; self.hash.len()], self.context.params().block_count());
-        if workspace.0.len() < blocks {
-            // The old and the new memory must not exist together.
-            workspace.release();
-            workspace.0 = vec![Block::default(); blocks];
-        }
-        let hashed = self.context.hash_password_into_with_memory(clear, &self.salt, &mut derived, &mut workspace.0);
-        if self.memory_kib() > MEMORY_KIB {
-            workspace.release();
-        }
-        match hashed {
+    pub fn verify(&self, clear: &[u8]) -> Verdict {
+        let mut derived = vec![0; self.hash.len()];
+        match self.context.hash_into(clear, &self.salt, &mut derived) {
             Ok(()) => compare(&self.hash, &derived),
+            // Like every failed allocation, this ends the node. It must not count as a wrong password.
+            Err(Error::MemoryAllocationError) => panic!("cannot allocate {} KiB for a hash", self.memory_kib()),
             // The salt is shorter than the algorithm allows.
             Err(_) => Verdict::Malformed,
         }
     }
+}
+
+fn params_of(memory_kib: u32, passes: u32, lanes: u32, output_bytes: usize) -> Result<Params, Error> {
+    let (memory, output) = (Memory::kib(memory_kib.into()), TagLen::bytes(output_bytes as u64));
+    Params::builder().memory(memory).passes(passes).lanes(lanes).tag_len(output).build()
 }
 
 /// Parses `m=…,t=…,p=…`. All known implementations use this order, but any order is accepted.
@@ -128,15 +111,50 @@ fn parse_params(text: &str) -> Result<(u32, u32, u32), Verdict> {
 
 /// Hashes a password with Argon2id (m = 19 MiB, t = 2, p = 1), which takes about 20 ms.
 pub fn hash_argon2id(clear: &[u8], salt: [u8; 16]) -> Vec<u8> {
-    let params =
-        Params::new(MEMORY_KIB, PASSES, LANES, Some(OUTPUT_BYTES)).expect("constant parameters within RFC 9106 3.1");
+    let params = params_of(MEMORY_KIB, PASSES, LANES, OUTPUT_BYTES).expect("constant parameters within RFC 9106 3.1");
     let mut hash = [0u8; OUTPUT_BYTES];
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-        .hash_password_into(clear, &salt, &mut hash)
-        .expect("a salt of 16 bytes and a password below 4 GiB are within RFC 9106 3.1");
+        .hash_into(clear, &salt, &mut hash)
+        .expect("the salt and the password are within RFC 9106 3.1, and memory is available");
     let (salt, hash) = (STANDARD_NO_PAD.encode(salt), STANDARD_NO_PAD.encode(hash));
     format!("{{ARGON2}}$argon2id$v=19$m={MEMORY_KIB},t={PASSES},p={LANES}${salt}${hash}").into_bytes()
 }
 
 /// Memory used by [`hash_argon2id`].
 pub(super) const HASH_MEMORY_KIB: u32 = MEMORY_KIB;
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            cases: 64,
+            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn hashes_of_an_independent_implementation_match_only_their_password(
+            (name, version) in (select(&["argon2id", "argon2i", "argon2d"][..]), select(&[16u32, 19][..])),
+            (lanes, spare_kib, passes) in (1..=MAX_LANES, 0..300u32, 1..4u32),
+            (clear, salt) in (vec(any::<u8>(), 0..300), vec(any::<u8>(), 8..70)),
+            output_bytes in MIN_OUTPUT_BYTES..=MAX_OUTPUT_BYTES,
+        ) {
+            let (memory_kib, mut hash) = (8 * lanes + spare_kib, vec![0; output_bytes]);
+            let params = argon2::Params::new(memory_kib, passes, lanes, Some(output_bytes)).unwrap();
+            let other = argon2::Argon2::new(name.parse().unwrap(), version.try_into().unwrap(), params);
+            other.hash_password_into(&clear, &salt, &mut hash).unwrap();
+            let (salt, hash) = (STANDARD_NO_PAD.encode(salt), STANDARD_NO_PAD.encode(hash));
+            let text = format!("${name}$v={version}$m={memory_kib},t={passes},p={lanes}${salt}${hash}");
+            let stored = ArgonHash::parse(text.as_bytes()).unwrap();
+            prop_assert_eq!(stored.verify(&clear), Verdict::Match);
+            prop_assert_eq!(stored.verify(&[&clear[..], &[0]].concat()), Verdict::Mismatch);
+        }
+    }
+}
