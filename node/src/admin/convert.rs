@@ -53,7 +53,9 @@ pub fn refusal_text(error: &OpError) -> String {
 /// Converts a failed proposal to a gRPC status.
 pub fn of_propose(error: &ProposeError) -> Status {
     match error {
-        ProposeError::NotApplied { .. } => Status::unavailable(error.to_string()),
+        ProposeError::NotApplied { .. } => {
+            Status::unavailable(format!("{error}; check the cluster with \"bindery status\", and try again"))
+        }
         ProposeError::Unknown { .. } => Status::unknown(error.to_string()),
     }
 }

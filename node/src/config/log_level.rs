@@ -26,8 +26,8 @@ pub fn directives(text: &str, warnings: &mut Vec<String>) -> String {
 }
 
 /// Libraries are capped at `info`, because their debug output of thousands of lines per second can
-/// disrupt elections. openraft is silenced because it logs every unanswered message, whereas
-/// `bindery_raft` reports an unreachable peer once.
+/// disrupt elections. openraft and h2 are silenced because they log unanswered and cancelled
+/// messages, whereas `bindery_raft` reports an unreachable peer once.
 fn of_level(own: LevelFilter) -> String {
-    format!("{},openraft=off,bindery={own}", own.min(LevelFilter::INFO))
+    format!("{},openraft=off,h2=off,bindery={own}", own.min(LevelFilter::INFO))
 }

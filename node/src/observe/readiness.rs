@@ -25,7 +25,7 @@ pub fn write_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads, 
     let mut reasons = read_obstacles(cluster, directory, reads);
     let status = cluster.status();
     if status.leader.is_none() {
-        reasons.push("no leader is known: writes wait".to_owned());
+        reasons.push("no leader is known: writes fail until one is elected".to_owned());
     }
     reasons.extend(status.abstention.filter(|_| status.trouble.is_none()));
     if clock::blocking_clock_jump(cluster, directory, clock).is_some() {

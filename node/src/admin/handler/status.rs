@@ -22,7 +22,7 @@ use crate::replica::{clock, last_backup, repair, seed};
 /// A node that does not answer within this time is shown as unreachable.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Reported by a node that cannot confirm its reads.
-const NO_QUORUM: &str = "no quorum is reachable: reads show the last applied state, writes wait";
+const NO_QUORUM: &str = "no quorum is reachable: reads show the last applied state, writes fail";
 /// Reported by a node whose directory has no suffix yet.
 const NOT_BOOTSTRAPPED: &str = "the directory has not been created yet: unless a node already has them, set bootstrap.suffix and bootstrap.admin_password_file on one node and restart it";
 

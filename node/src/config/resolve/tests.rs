@@ -118,8 +118,8 @@ fn memory_follows_the_container_limit() {
 fn a_bare_level_enables_debug_logs_only_for_bindery() {
     let directives = |level: &str| checked(&format!("[log]\nlevel = '{level}'")).unwrap().log.directives;
     assert_eq!(checked("").unwrap().log.directives, directives("info"));
-    assert_eq!(directives("debug"), "info,openraft=off,bindery=debug");
-    assert_eq!(directives("warn"), "warn,openraft=off,bindery=warn");
+    assert_eq!(directives("debug"), "info,openraft=off,h2=off,bindery=debug");
+    assert_eq!(directives("warn"), "warn,openraft=off,h2=off,bindery=warn");
     assert_eq!(directives("debug,h2=info"), "debug,h2=info");
 }
 

@@ -57,7 +57,7 @@ fn leader(status: &StatusReply) -> HealthFinding {
     if !status.leader.is_empty() {
         return ok("leader", "", format!("{} leads in term {}", status.leader, status.term));
     }
-    let what = "there is no leader: writes wait, reads show the last applied state".to_owned();
+    let what = "there is no leader: writes fail, reads show the last applied state".to_owned();
     let remedy =
         "start the nodes that are down: more than half of the voters must reach each other and be ready to vote";
     finding("leader", "", HealthLevel::Critical, what, remedy)
