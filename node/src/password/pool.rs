@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bindery_directory::Directory;
-use bindery_model::password::{self, Scheme, ScramSecret, Verdict};
+use bindery_model::password::{self, Scheme, ScramSecret, Verdict, Workspace};
 use bindery_raft::Randomness;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::flood::{Attempt, Flood, Turn};
 use super::log_limit::LogLimit;
 use super::throttle::{Throttle, Throttled, source_of};
+use super::workspaces::Workspaces;
 
 /// Bounded password hashing and verification. Cheap to clone.
 #[derive(Clone)]
@@ -38,6 +39,7 @@ struct Pool {
     lender: Option<Lender>,
     slots: Arc<Semaphore>,
     slots_max: u32,
+    workspaces: Arc<Workspaces>,
     /// Limits how many requests from one address may queue for slots. A host that guesses
     /// passwords thus delays other hosts by only one round of hashes.
     buckets: Vec<Arc<Semaphore>>,
@@ -54,7 +56,8 @@ struct Pool {
 /// What a hash holds while it runs.
 struct Permits {
     _bucket: Option<OwnedSemaphorePermit>,
-    _slots: OwnedSemaphorePermit,
+    slots: OwnedSemaphorePermit,
+    workspaces: Arc<Workspaces>,
     /// The memory to borrow, and from where.
     loan: Option<(usize, Directory)>,
 }
@@ -93,6 +96,7 @@ impl Passwords {
             lender,
             slots: Arc::new(Semaphore::new(slots)),
             slots_max: u32::try_from(slots).expect("at most 2^16"),
+            workspaces: Arc::default(),
             buckets: (0..BUCKETS).map(|_| Arc::new(Semaphore::new(slots))).collect(),
             randomness,
             throttle: Throttle::default(),
@@ -112,11 +116,11 @@ impl Passwords {
     /// Returns whether `clear` matches any of the stored values.
     pub async fn verify(&self, stored: &[Vec<u8>], clear: &[u8]) -> Result<bool, PasswordsStopped> {
         if !is_slow(stored) {
-            return Ok(any_matches(stored, clear));
+            return Ok(any_matches(stored, clear, &mut Workspace::default()));
         }
         let permits = self.pool.reserve(self.source, slots_for(stored).max(1)).await?;
         let (stored, clear) = (stored.to_vec(), clear.to_vec());
-        run(permits, move || any_matches(&stored, &clear)).await
+        run(permits, move |workspace| any_matches(&stored, &clear, workspace)).await
     }
 
     /// Works like [`Passwords::verify`] for a client that may be guessing. Unless the account
@@ -132,7 +136,7 @@ impl Passwords {
         let is_suspect = || self.pool.flood.suspects(&attempt) && throttles();
         if !is_suspect() {
             if !is_slow(stored) {
-                let is_right = any_matches(stored, clear) && is_open;
+                let is_right = any_matches(stored, clear, &mut Workspace::default()) && is_open;
                 if !is_right {
                     self.pool.flood.failed(&attempt, Duration::ZERO);
                 }
@@ -142,9 +146,9 @@ impl Passwords {
             // A flood fills the queue before its first password has failed.
             if !is_suspect() {
                 let (pool, stored, clear) = (self.pool.clone(), stored.to_vec(), clear.to_vec());
-                let work = move || {
+                let work = move |workspace: &mut Workspace| {
                     let began = Instant::now();
-                    let is_right = any_matches(&stored, &clear) && is_open;
+                    let is_right = any_matches(&stored, &clear, workspace) && is_open;
                     match is_right {
                         true => *pool.needed.lock() = Some(began),
                         false => pool.flood.failed(&attempt, began.elapsed()),
@@ -170,9 +174,9 @@ impl Passwords {
         // The lane limits the processor time, so a hash needs slots only for its memory.
         let slots = slots_for(&stored);
         let permits = pool.reserve(None, slots).await?;
-        let work = move || {
+        let work = move |workspace: &mut Workspace| {
             let began = Instant::now();
-            let is_right = any_matches(&stored, &clear) && is_open;
+            let is_right = any_matches(&stored, &clear, workspace) && is_open;
             let is_needed = pool.needed.lock().is_some_and(|at| at.elapsed() < NEEDED_FOR);
             let blocked = if is_needed && slots >= pool.slots_max { slots } else { 0 };
             pool.end_turn(turn, &attempt, is_right, (began.elapsed(), blocked));
@@ -210,7 +214,7 @@ impl Passwords {
         salt: Vec<u8>,
         iterations: u32,
     ) -> Result<ScramSecret, PasswordsStopped> {
-        run(self.pool.reserve(self.source, 1).await?, move || ScramSecret::derive(&clear, &salt, iterations)).await
+        run(self.pool.reserve(self.source, 1).await?, move |_| ScramSecret::derive(&clear, &salt, iterations)).await
     }
 
     /// Records a successful login, so that the next one like it bypasses the slow lane.
@@ -222,7 +226,12 @@ impl Passwords {
     pub async fn hash(&self, scheme: Scheme, clear: Vec<u8>) -> Result<Vec<u8>, PasswordsStopped> {
         let mut random = [0; SALT_BYTES];
         self.pool.randomness.fill(&mut random);
-        run(self.pool.reserve(self.source, 1).await?, move || scheme.hash(&clear, random)).await
+        let work = move |workspace: &mut Workspace| {
+            // The new hash brings its own memory.
+            *workspace = Workspace::default();
+            scheme.hash(&clear, random)
+        };
+        run(self.pool.reserve(self.source, 1).await?, work).await
     }
 
     /// Returns the throttle, which LDAP and the admin API share.
@@ -253,7 +262,7 @@ impl Pool {
             self.lender.as_ref().filter(can_lend).map(|lender| (beyond_bytes as usize, lender.directory.clone()));
         let slots = self.slots.clone().acquire_many_owned(if loan.is_some() { 1 } else { slots.min(self.slots_max) });
         let slots = slots.await.map_err(|_| PasswordsStopped)?;
-        Ok(Permits { _bucket: bucket, _slots: slots, loan })
+        Ok(Permits { _bucket: bucket, slots, workspaces: self.workspaces.clone(), loan })
     }
 
     /// See [`Flood::rest`] for `took` and `blocked`.
@@ -283,12 +292,15 @@ impl Pool {
 /// The thread holds the permits, because it keeps its memory even if the caller is cancelled.
 async fn run<T: Send + 'static>(
     permits: Permits,
-    work: impl FnOnce() -> T + Send + 'static,
+    work: impl FnOnce(&mut Workspace) -> T + Send + 'static,
 ) -> Result<T, PasswordsStopped> {
     let work = move || {
         let permits = permits;
         let _loan = permits.loan.as_ref().and_then(|(bytes, directory)| directory.view().store().lend(*bytes));
-        work()
+        let mut workspace = permits.workspaces.take(permits.slots.num_permits());
+        let result = work(&mut workspace);
+        permits.workspaces.keep(workspace);
+        result
     };
     tokio::task::spawn_blocking(work).await.map_err(|_| PasswordsStopped)
 }
@@ -311,9 +323,9 @@ pub fn generate(randomness: &dyn Randomness) -> String {
     random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect()
 }
 
-fn any_matches(stored: &[Vec<u8>], clear: &[u8]) -> bool {
+fn any_matches(stored: &[Vec<u8>], clear: &[u8], workspace: &mut Workspace) -> bool {
     // Check every value, so that the timing does not reveal which one matched.
-    stored.iter().fold(false, |found, value| (password::verify(value, clear) == Verdict::Match) | found)
+    stored.iter().fold(false, |found, value| (password::verify_in(value, clear, workspace) == Verdict::Match) | found)
 }
 
 #[cfg(test)]
@@ -326,7 +338,7 @@ mod tests {
     async fn a_cancelled_hash_keeps_its_slot_until_it_ends() {
         let pool = Passwords::new(1, None, Arc::new(bindery_raft::SystemRandomness)).pool;
         let (finish, finished) = std::sync::mpsc::channel::<()>();
-        assert!(run(pool.reserve(None, 1).await.unwrap(), move || finished.recv()).now_or_never().is_none());
+        assert!(run(pool.reserve(None, 1).await.unwrap(), move |_| finished.recv()).now_or_never().is_none());
         assert_eq!(pool.slots.available_permits(), 0);
         drop(finish);
         assert!(pool.reserve(None, 1).await.is_ok());

@@ -1,7 +1,7 @@
 //! `{ARGON2}` followed by a PHC string (RFC 9106), the format of OpenLDAP's pw-argon2.
 
 use argon2_rust::params::{Memory, TagLen};
-use argon2_rust::{Algorithm, Argon2, Error, Params, Version};
+use argon2_rust::{Algorithm, Argon2, Error, Hasher, Params, Version};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
@@ -19,6 +19,22 @@ const MAX_LANES: u32 = 64;
 const MAX_OUTPUT_BYTES: usize = 512;
 /// RFC 9106 3.1 allows 4 bytes, but a wrong password could match so short a hash by chance.
 const MIN_OUTPUT_BYTES: usize = 16;
+
+/// Keeps the memory of one Argon2 hash for the next, since mapping it takes a fifth of the time,
+/// and sometimes much more. It keeps at most as much as a new hash needs.
+#[derive(Default)]
+pub struct Workspace(Option<Hasher>);
+
+impl Workspace {
+    /// Returns whether the workspace holds no memory.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub(super) fn release(&mut self) {
+        self.0 = None;
+    }
+}
 
 pub(super) struct ArgonHash {
     context: Argon2,
@@ -71,9 +87,15 @@ impl ArgonHash {
         self.context.params().memory_kib()
     }
 
-    pub fn verify(&self, clear: &[u8]) -> Verdict {
-        let mut derived = vec![0; self.hash.len()];
-        match self.context.hash_into(clear, &self.salt, &mut derived) {
+    pub fn verify(&self, clear: &[u8], workspace: &mut Workspace) -> Verdict {
+        let (mut derived, blocks) = (vec![0; self.hash.len()], self.context.params().memory_blocks() as usize);
+        // Free memory that is too small first. The old and the new must not exist together.
+        let kept = workspace.0.take().filter(|hasher| hasher.reserved_blocks() >= blocks);
+        let mut hasher = kept.unwrap_or_else(|| self.context.hasher());
+        hasher.set_argon2(self.context);
+        let hashed = hasher.hash_into(clear, &self.salt, &mut derived);
+        workspace.0 = (self.memory_kib() <= MEMORY_KIB).then_some(hasher);
+        match hashed {
             Ok(()) => compare(&self.hash, &derived),
             // Like every failed allocation, this ends the node. It must not count as a wrong password.
             Err(Error::MemoryAllocationError) => panic!("cannot allocate {} KiB for a hash", self.memory_kib()),
@@ -153,8 +175,12 @@ mod tests {
             let (salt, hash) = (STANDARD_NO_PAD.encode(salt), STANDARD_NO_PAD.encode(hash));
             let text = format!("${name}$v={version}$m={memory_kib},t={passes},p={lanes}${salt}${hash}");
             let stored = ArgonHash::parse(text.as_bytes()).unwrap();
-            prop_assert_eq!(stored.verify(&clear), Verdict::Match);
-            prop_assert_eq!(stored.verify(&[&clear[..], &[0]].concat()), Verdict::Mismatch);
+            // The memory of a hash with other parameters must leave no trace.
+            let mut workspace = Workspace::default();
+            let earlier = ArgonHash::parse(format!("$argon2d$m=512,t=1,p=1${salt}${hash}").as_bytes()).unwrap();
+            earlier.verify(b"earlier", &mut workspace);
+            prop_assert_eq!(stored.verify(&clear, &mut workspace), Verdict::Match);
+            prop_assert_eq!(stored.verify(&[&clear[..], &[0]].concat(), &mut workspace), Verdict::Mismatch);
         }
     }
 }

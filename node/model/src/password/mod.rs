@@ -20,13 +20,13 @@ mod stored;
 
 use subtle::ConstantTimeEq;
 
-pub use argon::hash_argon2id;
+pub use argon::{Workspace, hash_argon2id};
 pub use common::{MIN_LENGTH_ADVISED, is_common};
 pub use scheme::{Scheme, UnknownSchemeName};
 pub use scram::{SCRAM_ITERATIONS, ScramSecret, hmac_sha256};
 pub use stored::{
     clear_of, cost_kib, defect, is_clear, is_costly, is_outdated, is_slow, is_weak, remote_name, scheme_of,
-    scram_secret, verify,
+    scram_secret, verify, verify_in,
 };
 
 /// Longer passwords never match. Some schemes take time quadratic in the password's length.

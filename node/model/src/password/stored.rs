@@ -1,6 +1,6 @@
 //! Parses, classifies and verifies stored password values.
 
-use super::argon::ArgonHash;
+use super::argon::{ArgonHash, Workspace};
 use super::crypt::CryptHash;
 use super::digest::{Algorithm, DigestHash};
 use super::pbkdf::PbkdfHash;
@@ -9,9 +9,14 @@ use super::{MAX_CLEAR_BYTES, Verdict, compare};
 
 /// Verifies `clear` against a stored value, using a constant-time comparison.
 pub fn verify(stored: &[u8], clear: &[u8]) -> Verdict {
+    verify_in(stored, clear, &mut Workspace::default())
+}
+
+/// Works like [`verify`], with the memory in `workspace`.
+pub fn verify_in(stored: &[u8], clear: &[u8], workspace: &mut Workspace) -> Verdict {
     match Stored::parse(stored) {
         Ok(_) if clear.len() > MAX_CLEAR_BYTES => Verdict::Mismatch,
-        Ok(stored) => stored.verify(clear),
+        Ok(stored) => stored.verify(clear, workspace),
         Err(verdict) => verdict,
     }
 }
@@ -120,15 +125,21 @@ impl<'a> Stored<'a> {
         }
     }
 
-    fn verify(&self, clear: &[u8]) -> Verdict {
+    fn verify(&self, clear: &[u8], workspace: &mut Workspace) -> Verdict {
         debug_assert!(clear.len() <= MAX_CLEAR_BYTES);
         match self {
             Self::Clear(stored) => compare(stored, clear),
             Self::Digest(hash) => hash.verify(clear),
             Self::Pbkdf(hash) => hash.verify(clear),
-            Self::Argon(hash) => hash.verify(clear),
+            Self::Argon(hash) => hash.verify(clear, workspace),
             Self::Scram(secret) => secret.verify(clear),
-            Self::Crypt(hash) => hash.verify(clear),
+            Self::Crypt(hash) => {
+                // yescrypt allocates its own memory, and the caller has no budget for both.
+                if hash.memory_kib() > 0 {
+                    workspace.release();
+                }
+                hash.verify(clear)
+            }
         }
     }
 
