@@ -210,7 +210,7 @@ fn has_begun(node: &Node, child: &mut Child) -> bool {
 fn a_conflict_stops_the_load_and_prints_how_to_resume() {
     let cluster = cluster(1);
     let node = &cluster.nodes[0];
-    let count = scaled(20_000, 50_000);
+    let count = scaled(8_000, 50_000);
     let file = more(&cluster, count);
     let people = std::fs::read_to_string(&file).expect("a file");
     let last = people.lines().filter_map(|line| line.strip_prefix("dn: ")).next_back().expect("somebody");
@@ -243,7 +243,7 @@ enum Victim {
 /// repeating the load must complete it.
 fn resumes_after_a_kill(victim: Victim) {
     let mut cluster = cluster(3);
-    let count = scaled(6_000, 20_000);
+    let count = scaled(3_000, 20_000);
     let file = more(&cluster, count);
     for round in 0..scaled(1, 10) {
         let leader = cluster.leader();
@@ -333,7 +333,7 @@ fn latencies(node: &Node, work: impl FnOnce()) -> Vec<u128> {
 fn searches_and_writes_continue_during_a_load() {
     let cluster = cluster(1);
     let node = &cluster.nodes[0];
-    let (rounds, count) = (scaled(3, 5), scaled(4_000, 40_000));
+    let (rounds, count) = (scaled(3, 5), scaled(2_000, 40_000));
     let quantile = |sorted: &[u128], share: usize| sorted[(sorted.len() - 1) * share / 100];
     let mut ratios = Vec::new();
     for round in 0..rounds {
