@@ -98,11 +98,9 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     let network = NodeNetwork::new(Protection::choose(&config, certificates.cluster.clone()), config.peers.clone());
     let descriptors = descriptors::raise();
     tokio::spawn(crate::host::process::report_overruns(config.memory_bytes));
-    let mut listeners = Vec::new();
-    for listener in &config.ldap_listen {
-        // Listen before forming a cluster, so that a port conflict leaves no state behind.
-        listeners.push((listener, ldap::listen(listener).await?));
-    }
+    // Try the ports before forming a cluster, so that a conflict leaves no state behind. Keep them
+    // closed until the node can answer: a fetch may take long, and clients must try another node.
+    drop(open_listeners(&config).await?);
 
     let fetcher = Arc::new(Fetcher::new(config.name.clone(), config.peers.clone(), network.clone()));
     if let Some(id) = bindery_raft::stored_cluster_id(&raft) {
@@ -125,6 +123,7 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
         _ = &mut signalled => return stopped_early(&fetcher),
     };
     network.learn_members_from(cluster.clone());
+    let listeners = open_listeners(&config).await?;
     let lender = Lender { directory: directory.clone(), bytes_max: config.budget.loan_bytes() };
     let passwords = Passwords::new(config.budget.password_hash_slots as usize, Some(lender), randomness.clone());
     let reads = Reads::new(cluster.clone(), directory.clone());
@@ -181,7 +180,7 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
         tasks.push(http::serve(address, sources, stopped.clone()).await?);
     }
     let (stop_clients, clients_stopped) = watch::channel(false);
-    for (address, listener) in listeners {
+    for (address, listener) in config.ldap_listen.iter().zip(listeners) {
         tasks.push(ldap::serve(clients, server.clone(), listener, clients_stopped.clone()));
         tracing::info!("LDAP at {address}");
     }
@@ -204,6 +203,14 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     }
     last_checkpoint(directory).await;
     failure.map_or(Ok(()), |why| Err(RunError::Ended(why)))
+}
+
+async fn open_listeners(config: &Config) -> Result<Vec<ldap::Listening>, RunError> {
+    let mut listeners = Vec::new();
+    for listener in &config.ldap_listen {
+        listeners.push(ldap::listen(listener).await?);
+    }
+    Ok(listeners)
 }
 
 /// Resolves with the name of the signal that stops this node.

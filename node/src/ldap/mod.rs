@@ -37,7 +37,7 @@ mod slots;
 mod transaction;
 mod unsent;
 
-pub use listener::{ListenError, listen, serve};
+pub use listener::{ListenError, Listening, listen, serve};
 pub use pass_through::PassThrough;
 pub use server::{Server, ServerParts};
 pub use slots::Capacity;

@@ -62,7 +62,7 @@ impl Fetch for Fetcher {
         }
         self.limit_blocking_install(directory)?;
         let damage = directory.damage().map(tracing::field::display);
-        let mut why = String::from("no other node is known; restore a backup if there is none");
+        let mut failures = Vec::new();
         let known = if members.is_empty() { &self.peers } else { members };
         for peer in known.iter().filter(|peer| peer.name != self.name) {
             match self.runtime.block_on(self.fetch_from(directory, contains, &peer.address)) {
@@ -70,12 +70,16 @@ impl Fetch for Fetcher {
                     tracing::info!(from = peer.name, repaired = damage, "the directory has been fetched");
                     return Ok(true);
                 }
-                Err(error) => why = format!("{}: {error}", peer.name),
+                Err(error) => failures.push(format!("{}: {error}", peer.name)),
             }
         }
         let mut last_warning = self.last_warning.lock();
         if last_warning.is_none_or(|at| at.elapsed() >= WARN_INTERVAL) {
             *last_warning = Some(Instant::now());
+            let why = match failures.is_empty() {
+                true => "no other node is known; restore a backup if there is none".to_owned(),
+                false => format!("{}; start one of these nodes", failures.join("; ")),
+            };
             tracing::warn!(contains, damage, "the directory could not be fetched yet: {why}");
         }
         Ok(false)

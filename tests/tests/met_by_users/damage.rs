@@ -1,5 +1,6 @@
 //! Detection and repair of corrupt pages.
 
+use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
 
 use bindery_tests::client::Client;
@@ -89,6 +90,10 @@ fn a_former_leader_whose_store_is_replaced_discards_its_uncommitted_entries() {
     others.iter_mut().for_each(Node::kill);
     leader.stop();
     flip_bits(leader, IN_THE_SCHEMA);
+    leader.start();
+    eventually(leader, |node| node.output().contains("start one of these nodes"));
+    assert!(TcpStream::connect(leader.ldap).is_err(), "a client would wait instead of trying another node");
+    leader.kill();
     others.iter_mut().for_each(Node::start);
     eventually(&others[0], |node| answers(node, "/ready?write", 200, ""));
     Client::admin(others[0].ldap).unwrap().delete(&dn("u300")).unwrap().ok();

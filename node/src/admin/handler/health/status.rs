@@ -42,7 +42,7 @@ pub fn of_status(status: &StatusReply, local: bool, now_s: u64) -> Vec<HealthFin
         findings.extend([members(status), versions(status), features(status)]);
     }
     for node in status.nodes.iter().filter(|node| node.reachable) {
-        findings.extend([serving(node), lag(status, node)]);
+        findings.extend([serving(status, node), lag(status, node)]);
         findings.extend(disk(node));
         findings.extend(memory(node));
         findings.extend(connections(node));
@@ -135,9 +135,10 @@ pub fn age_text(age: Duration) -> String {
     }
 }
 
-fn serving(node: &NodeStatus) -> HealthFinding {
+fn serving(status: &StatusReply, node: &NodeStatus) -> HealthFinding {
     if node.trouble.is_empty() {
-        return ok("serving", &node.name, "serves reads and accepts writes".to_owned());
+        let what = if status.leader.is_empty() { "waits for a leader" } else { "serves reads and accepts writes" };
+        return ok("serving", &node.name, what.to_owned());
     }
     // A node that is joining or catching up only needs time, so that is not critical.
     let level = if node.role() == Role::Stopped || node.damaged { HealthLevel::Critical } else { HealthLevel::Warning };
