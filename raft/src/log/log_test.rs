@@ -440,7 +440,7 @@ async fn reconciling_removes_exactly_the_entries_that_a_fetched_state_contradict
     let id = |term, index| make_log_id(term, 1, index);
     // Entries 0 to 4 are from term 2, and 5 to 9 from term 4.
     let entries: Vec<Entry> = (0..10).map(|index| entry(if index < 5 { 2 } else { 4 }, index, 300)).collect();
-    // The purge point, the state, the number of entries that remain, and the vote's term afterwards.
+    // The purge point, the state, how many entries remain, and the vote's term afterwards.
     let cases = [
         (None, id(4, 7), 10, 4),
         (Some(id(4, 7)), id(4, 7), 10, 4),

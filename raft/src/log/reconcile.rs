@@ -1,7 +1,7 @@
 //! Brings the log into line with a state that did not come from it.
 //!
-//! A machine may replace its state with another node's copy, for example to repair it. That copy is
-//! committed, but it can be newer than this node's vote and contradict the end of its log.
+//! A machine may replace its state with another node's copy, for example to repair it. That copy
+//! is committed, but it can be newer than this node's vote and contradict the end of its log.
 
 use std::io;
 
@@ -9,9 +9,9 @@ use super::LogStore;
 use crate::types::{LogId, vote_no_lower_than};
 
 impl LogStore {
-    /// Durably raises the vote of node `me` to the leader of `applied`, and removes the entries that
-    /// contradict `applied`. Afterwards the log contains `applied`, or ends before it by both index
-    /// and leader. A crash at any point leaves a log that the next call can reconcile.
+    /// Durably raises the vote of node `me` to the leader of `applied`, and removes the entries
+    /// that contradict `applied`. Afterwards the log contains `applied`, or ends before it by both
+    /// index and leader. A crash at any point leaves a log that the next call can reconcile.
     pub(crate) async fn reconcile(&self, applied: LogId, me: u64) -> io::Result<()> {
         let (purged, last) = self.range();
         if purged.is_some_and(|purged| purged.index >= applied.index)

@@ -80,6 +80,8 @@ fn a_former_leader_whose_store_is_replaced_discards_its_uncommitted_entries() {
     cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", "node3"]);
     let [others @ .., leader] = &mut cluster.nodes[..] else { unreachable!() };
     let clients: Vec<Client> = (0..20).map(|_| Client::admin(leader.ldap).unwrap()).collect();
+    // A node's first write opens its session, and all others would wait for that entry.
+    Client::admin(leader.ldap).unwrap().delete(&dn("u301")).unwrap().ok();
     // Paused followers keep their connections open, so the leader still appends these deletions.
     others.iter().for_each(|node| signal(node.pid(), Signal::STOP));
     std::thread::scope(|scope| {
@@ -99,7 +101,7 @@ fn a_former_leader_whose_store_is_replaced_discards_its_uncommitted_entries() {
     Client::admin(others[0].ldap).unwrap().delete(&dn("u300")).unwrap().ok();
     leader.start();
     eventually(leader, |node| node.output().contains("discarding the end of the log"));
-    is_repaired(cluster, PEOPLE - 1);
+    is_repaired(cluster, PEOPLE - 2);
 }
 
 #[test]

@@ -97,7 +97,7 @@ impl ArgonHash {
         workspace.0 = (self.memory_kib() <= MEMORY_KIB).then_some(hasher);
         match hashed {
             Ok(()) => compare(&self.hash, &derived),
-            // Like every failed allocation, this ends the node. It must not count as a wrong password.
+            // Like every failed allocation, this ends the node. It is not a wrong password.
             Err(Error::MemoryAllocationError) => panic!("cannot allocate {} KiB for a hash", self.memory_kib()),
             // The salt is shorter than the algorithm allows.
             Err(_) => Verdict::Malformed,
