@@ -3,7 +3,10 @@
 use std::fmt;
 
 use bytes::Bytes;
+use openraft::raft::responder::Responder;
 use openraft::type_config::alias;
+use openraft::vote::RaftLeaderId;
+use openraft::{OptionalSend, RaftTypeConfig, impls};
 use serde::{Deserialize, Serialize};
 
 use crate::position::{LogPosition, Stamp};
@@ -66,14 +69,34 @@ mod bytes_as_vec {
     }
 }
 
-openraft::declare_raft_types!(
-    pub(crate) TypeConfig:
-        D = Command,
-        R = Reply,
-        NodeId = u64,
-        Node = Member,
-        AsyncRuntime = crate::runtime::Runtime,
-);
+/// Receives the outcome of a write on the thread that has decided it.
+pub(crate) struct Callback<T>(pub Box<dyn FnOnce(T) + Send + Sync>);
+
+impl<T: Send + 'static> Responder<TC, T> for Callback<T> {
+    fn on_complete(self, outcome: T) {
+        (self.0)(outcome);
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TypeConfig;
+
+// `declare_raft_types!` cannot set the responder. The types of `impls` are that macro's defaults.
+impl RaftTypeConfig for TypeConfig {
+    type D = Command;
+    type R = Reply;
+    type NodeId = u64;
+    type Node = Member;
+    type Term = u64;
+    type LeaderId = impls::leader_id_adv::LeaderId<u64, u64>;
+    type Vote = impls::Vote<Self::LeaderId>;
+    type Payload = openraft::EntryPayload<Command, u64, Member>;
+    type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
+    type AsyncRuntime = crate::runtime::Runtime;
+    type Responder<T: OptionalSend + 'static> = Callback<T>;
+    type Batch<T: OptionalSend + 'static> = impls::InlineBatch<T>;
+    type ErrorSource = impls::BoxedErrorSource;
+}
 
 pub(crate) type TC = TypeConfig;
 pub(crate) type LogId = alias::LogIdOf<TC>;

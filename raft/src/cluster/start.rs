@@ -30,6 +30,7 @@ use crate::runtime;
 use crate::state::clocks::Clocks;
 use crate::state::inner::{Inner, Phase};
 use crate::state::lease::Lease;
+use crate::state::proposals;
 use crate::state::running::Running;
 use crate::state::tenure::Tenure;
 use crate::tasks::{catch_up, checkpoint, clocks, fitness};
@@ -204,8 +205,8 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         }
     }
     let (barriers, waiting) = barrier::queue();
-    let (proposer, proposals) = proposer::queue(inner.options.max_pending_proposals);
-    let (forwarder, forwarded) = proposer::queue(inner.options.max_pending_proposals);
+    let (proposer, proposed) = proposals::queue(inner.options.max_pending_proposals);
+    let (forwarder, forwarded) = proposals::queue(inner.options.max_pending_proposals);
     let (roll_calls, wanted_roll_calls) = mpsc::channel(1);
     let lease = Lease::new(inner.options.leader_lease, Duration::from_millis(inner.options.election_ms.1));
     let tenure = inner.tenure.get_or_init(|| Arc::new(Tenure::new(lease, log.epoch().clone()))).clone();
@@ -234,7 +235,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         started_us: inner.clock.monotonic_us(),
     });
     barrier::spawn(inner, &running, waiting);
-    proposer::spawn(inner, &running, proposals);
+    proposer::spawn(inner, &running, proposed);
     forward::spawn(inner, &running, forwarded);
     checkpoint::spawn(inner, &running, laggards);
     clocks::spawn(inner, &running);

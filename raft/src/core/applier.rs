@@ -10,7 +10,8 @@ use std::sync::atomic::Ordering;
 
 use openraft::EntryPayload;
 use openraft::storage::EntryResponder;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use super::apply::{ApplyState, committed};
 use crate::blocking::BlockingCalls;
@@ -92,7 +93,7 @@ impl Applier {
         let capacity = Arc::new(Semaphore::new(MAX_WAITING_BYTES as usize));
         let closing = capacity.clone();
         tokio::spawn(async move {
-            if let Err(error) = serve(state, blocking, durable_log, waiting).await {
+            if let Err(error) = serve(state, blocking, Durable { waiting, durable_log, left_over: None }).await {
                 closing.close();
                 (fatal.0)(&format!("a log entry could not be applied: {error}"));
             }
@@ -114,32 +115,54 @@ impl Applier {
     }
 }
 
-async fn serve(
-    state: Arc<ApplyState>,
-    blocking: BlockingCalls,
-    mut durable_log: watch::Receiver<Option<u64>>,
-    mut waiting: mpsc::UnboundedReceiver<Batch>,
-) -> Result<(), MachineError> {
-    let mut left_over = None;
-    loop {
-        let next = match left_over.take() {
-            Some(batch) => Some(batch),
-            None => waiting.recv().await,
+/// The receiving end of the queue. It releases entries once they are durable in the local log,
+/// because a checkpoint must never contain an entry that a crash could remove from there.
+struct Durable {
+    waiting: mpsc::UnboundedReceiver<Batch>,
+    durable_log: watch::Receiver<Option<u64>>,
+    left_over: Option<Batch>,
+}
+
+impl Durable {
+    /// Returns the next batch, or `None` once the queue or the log is gone.
+    async fn next(&mut self) -> Option<Batch> {
+        let mut batch = match self.left_over.take() {
+            Some(batch) => batch,
+            None => self.waiting.recv().await?,
         };
-        let Some(mut batch) = next else { return Ok(()) };
-        // A checkpoint must never contain an entry that a crash could remove from the local log.
-        // Stop applying once the log is gone.
-        let Ok(durable) = durable_log.wait_for(|index| *index >= batch.last_index()).await.map(|index| *index) else {
-            return Ok(());
-        };
-        while left_over.is_none()
-            && let Ok(next) = waiting.try_recv()
+        let durable = *self.durable_log.wait_for(|index| *index >= batch.last_index()).await.ok()?;
+        while self.left_over.is_none()
+            && let Ok(next) = self.waiting.try_recv()
         {
-            left_over = if next.last_index() <= durable { batch.join(next).err() } else { Some(next) };
+            self.left_over = if next.last_index() <= durable { batch.join(next).err() } else { Some(next) };
         }
-        let state = state.clone();
-        blocking.run(move || state.apply(batch)).await?;
+        Some(batch)
     }
+}
+
+async fn serve(state: Arc<ApplyState>, blocking: BlockingCalls, mut batches: Durable) -> Result<(), MachineError> {
+    if blocking.is_inline() {
+        while let Some(batch) = batches.next().await {
+            let state = state.clone();
+            blocking.run(move || state.apply(batch)).await?;
+        }
+        return Ok(());
+    }
+    // One thread waits for all batches, so that it need not wake this task after each. A runtime
+    // that shuts down drops `_alive`, and then waits for that thread.
+    let (runtime, (_alive, mut dropped)) = (Handle::current(), oneshot::channel::<()>());
+    let apply_all = move || loop {
+        let next = runtime.block_on(async {
+            tokio::select! {
+                biased;
+                _ = &mut dropped => None,
+                batch = batches.next() => batch,
+            }
+        });
+        let Some(batch) = next else { return Ok(()) };
+        state.apply(batch)?;
+    };
+    blocking.run(apply_all).await
 }
 
 impl ApplyState {
@@ -199,7 +222,10 @@ mod tests {
     }
 
     fn start(machine: impl Machine) -> Fixture {
-        let calls = BlockingCalls::Here(Arc::new(|| Duration::ZERO));
+        start_with(machine, BlockingCalls::Here(Arc::new(|| Duration::ZERO)))
+    }
+
+    fn start_with(machine: impl Machine, calls: BlockingCalls) -> Fixture {
         let state = Arc::new(ApplyState::new(Arc::new(machine), calls.clone()));
         let (durable, durable_log) = watch::channel(None);
         let ended = Arc::new(Mutex::new(None));
@@ -237,6 +263,24 @@ mod tests {
         durable.send_replace(Some(5));
         drop(applier.idle().await.unwrap());
         assert_eq!((state.applied.applied(), machine.batches()), (Some(5), 2));
+    }
+
+    #[test]
+    fn the_thread_ends_with_its_runtime_while_an_entry_is_not_durable() {
+        let (machine, runtime) = (MemoryMachine::sparse(), tokio::runtime::Runtime::new().unwrap());
+        let _outlives_the_runtime = runtime.block_on(async {
+            let fixture = start_with(machine.clone(), BlockingCalls::Threads);
+            fixture.durable.send_replace(Some(1));
+            for index in 1..=2 {
+                fixture.applier.enqueue(batch(index, 10)).await.unwrap();
+            }
+            assert!(fixture.state.applied.wait(1).await);
+            fixture
+        });
+        let (limit, began) = (Duration::from_secs(30), std::time::Instant::now());
+        runtime.shutdown_timeout(limit);
+        assert!(began.elapsed() < limit);
+        assert_eq!(machine.content().commands, 1);
     }
 
     #[tokio::test]

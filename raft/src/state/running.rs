@@ -10,7 +10,8 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 
 use super::clocks::Clocks;
-use super::requests::{Proposal, Waiter};
+use super::proposals;
+use super::requests::Waiter;
 use super::tenure::Tenure;
 use crate::blocking::BlockingCalls;
 use crate::clock::Clock;
@@ -33,9 +34,9 @@ pub(crate) struct Running {
     /// Reads waiting for a barrier.
     pub barriers: mpsc::Sender<Waiter>,
     /// Commands to append to the local log.
-    pub proposer: mpsc::Sender<Proposal>,
+    pub proposer: proposals::Sender,
     /// Commands to forward to the leader.
-    pub forwarder: mpsc::Sender<Proposal>,
+    pub forwarder: proposals::Sender,
     /// Requests for a roll call of the voters.
     pub roll_calls: mpsc::Sender<()>,
     /// The number of roll calls that have found a quorum.

@@ -2,18 +2,20 @@
 //!
 //! Taking whatever is queued is not enough. If syncs are fast, few proposals arrive during each,
 //! however many clients there are, and the node spends its time on rounds. While many clients are
-//! writing, a batch therefore waits for half of them. The other half is in the previous batch,
-//! which is being synced and applied meanwhile. A few clients never wait.
+//! writing, a batch therefore waits for a third of them. Meanwhile another third is being synced,
+//! and the last applied. A few clients never wait.
 
-use tokio::sync::mpsc;
-use tokio::time::{Duration, Instant, timeout_at};
+use tokio::time::{Duration, Instant};
 
+use crate::state::proposals::Receiver;
 use crate::state::requests::Proposal;
 
 /// The maximum number of commands in a batch.
 const MAX_BATCH: usize = 512;
 /// Limits the payload of a batch, so that a few large commands do not delay many small ones.
 const MAX_BATCH_BYTES: usize = 4 << 20;
+/// The number of batches that can be busy at once: one each is gathered, synced and applied.
+const STAGES: usize = 3;
 /// Fewer writers than this would gain too little from waiting for each other.
 const MIN_CROWD: usize = 10;
 /// A batch of this size waits no longer, since its share of a round is already negligible.
@@ -27,14 +29,14 @@ const CROWD_MEMORY: Duration = Duration::from_millis(100);
 
 /// Cuts a queue of proposals into batches.
 pub(super) struct Batches {
-    waiting: mpsc::Receiver<Proposal>,
+    waiting: Receiver,
     /// The estimated number of writers: the most proposals that were recently pending at once.
     crowd: usize,
     last_batch: Instant,
 }
 
 impl Batches {
-    pub fn new(waiting: mpsc::Receiver<Proposal>) -> Batches {
+    pub fn new(waiting: Receiver) -> Batches {
         Batches { waiting, crowd: 0, last_batch: Instant::now() }
     }
 
@@ -42,7 +44,7 @@ impl Batches {
     /// on this node that have no outcome yet.
     pub async fn next(&mut self, pending: impl Fn() -> usize) -> Option<Vec<Proposal>> {
         loop {
-            let first = self.waiting.recv().await?;
+            let first = self.waiting.queue.recv().await?;
             let mut batch = self.gather(first, &pending).await;
             // A caller that timed out was told that the outcome is unknown, so its command may be
             // dropped.
@@ -57,17 +59,18 @@ impl Batches {
         let began = Instant::now();
         let remembered = if began - self.last_batch < CROWD_MEMORY { self.crowd } else { 0 };
         // Without the cap, a large crowd that has left would take many batches to forget.
-        self.crowd = remembered.max(pending()).min(2 * FULL_GROUP);
-        let wanted = if self.crowd < MIN_CROWD { 1 } else { self.crowd / 2 };
+        self.crowd = remembered.max(pending()).min(STAGES * FULL_GROUP);
+        let wanted = if self.crowd < MIN_CROWD { 1 } else { self.crowd / STAGES };
         let mut bytes = first.payload.len();
         let mut batch = vec![first];
         while batch.len() < MAX_BATCH && bytes < MAX_BATCH_BYTES {
-            let next = match self.waiting.try_recv() {
+            let next = match self.waiting.queue.try_recv() {
                 Ok(next) => next,
                 Err(_) if batch.len() >= wanted => break,
                 Err(_) => {
                     let until = (Instant::now() + MAX_PAUSE).min(began + MAX_DELAY);
-                    let Ok(Some(next)) = timeout_at(until, self.waiting.recv()).await else {
+                    self.waiting.wait_for(wanted - batch.len(), until).await;
+                    let Ok(next) = self.waiting.queue.try_recv() else {
                         self.crowd /= 2;
                         break;
                     };
@@ -89,17 +92,19 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
+    use crate::state::proposals::{self, Sender};
     use crate::state::requests::Attempt;
 
-    fn propose(queue: &mpsc::Sender<Proposal>) -> oneshot::Receiver<Attempt> {
+    fn propose(queue: &Sender) -> oneshot::Receiver<Attempt> {
         let (answer, answered) = oneshot::channel();
-        assert!(queue.try_send(Proposal { payload: "x".into(), deadline: Instant::now(), answer }).is_ok());
+        let sent = queue.send(Proposal { payload: "x".into(), deadline: Instant::now(), answer });
+        assert!(tokio::task::unconstrained(sent).now_or_never().is_some());
         answered
     }
 
     #[tokio::test]
     async fn a_few_writers_never_wait() {
-        let (queue, waiting) = mpsc::channel(1);
+        let (queue, waiting) = proposals::queue(1);
         let mut batches = Batches::new(waiting);
         for pending in 1..MIN_CROWD {
             let _answer = propose(&queue);
@@ -109,7 +114,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_writer_that_outlasts_a_crowd_waits_only_a_few_times() {
-        let (queue, waiting) = mpsc::channel(1000);
+        let (queue, waiting) = proposals::queue(1000);
         let mut batches = Batches::new(waiting);
         let _answers: Vec<_> = (0..500).map(|_| propose(&queue)).collect();
         assert_eq!(batches.next(|| 500).await.unwrap().len(), 500);

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 
 use bindery_proto::raft as wire;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use wire::proposed::Outcome;
 
@@ -17,6 +17,7 @@ use crate::codec::{log_id_from_wire, need};
 use crate::rpc::envelope::certainly_unsent;
 use crate::state::inner::Inner;
 use crate::state::leader::Leader;
+use crate::state::proposals::Receiver;
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
 use crate::types::position;
@@ -25,11 +26,11 @@ use crate::types::position;
 /// spares for slow commands.
 const MAX_CALLS_IN_FLIGHT: usize = 4;
 
-pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, waiting: mpsc::Receiver<Proposal>) {
+pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, waiting: Receiver) {
     inner.spawn(serve(Arc::downgrade(inner), Arc::downgrade(running), waiting));
 }
 
-async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: mpsc::Receiver<Proposal>) {
+async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: Receiver) {
     let mut batches = Batches::new(waiting);
     let calls = Arc::new(Semaphore::new(MAX_CALLS_IN_FLIGHT));
     while let Ok(call) = calls.clone().acquire_owned().await {

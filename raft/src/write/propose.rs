@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 
 use crate::codec::MAX_COMMAND_BYTES;
@@ -12,6 +12,7 @@ use crate::error::ProposeError;
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
 use crate::state::outage::{NO_QUORUM, Outage, WithoutQuorum};
+use crate::state::proposals::Sender;
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
 
@@ -128,10 +129,10 @@ impl Inner {
 }
 
 /// Queues a command for the proposer or the forwarder, and waits for the outcome.
-pub(crate) async fn submit(to: &mpsc::Sender<Proposal>, payload: Bytes, deadline: Instant) -> Attempt {
+pub(crate) async fn submit(to: &Sender, payload: Bytes, deadline: Instant) -> Attempt {
     let (answer, answered) = oneshot::channel();
     let submitted = async {
-        to.send(Proposal { payload, deadline, answer }).await.ok()?;
+        to.send(Proposal { payload, deadline, answer }).await;
         answered.await.ok()
     };
     match tokio::time::timeout_at(deadline, submitted).await {
