@@ -43,7 +43,7 @@ impl Context {
     pub(crate) fn requester_dn(&self, settings: &Settings) -> String {
         match &self.identity {
             Identity::Anonymous => String::new(),
-            Identity::Admin => settings.admin_dn().map(ToString::to_string).unwrap_or_default(),
+            Identity::Admin => settings.admin_text().to_owned(),
             Identity::User { dn, .. } | Identity::External { dn, .. } => dn.clone(),
         }
     }

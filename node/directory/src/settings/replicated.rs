@@ -53,6 +53,7 @@ pub struct Settings {
     record: SettingsRecord,
     naming_contexts: Vec<NamingContext>,
     admin: Option<NamingContext>,
+    admin_text: String,
     values: BTreeMap<String, String>,
     in_force: InForce,
     password_policy: Option<NormDn>,
@@ -72,6 +73,11 @@ impl Settings {
     /// Returns the administrator's DN, if one is set.
     pub fn admin_dn(&self) -> Option<&Dn> {
         self.admin.as_ref().map(|admin| &admin.dn)
+    }
+
+    /// Returns the text of [`Settings::admin_dn`], which is empty if none is set.
+    pub(crate) fn admin_text(&self) -> &str {
+        &self.admin_text
     }
 
     /// Returns whether `name` is the administrator's DN.
@@ -184,7 +190,8 @@ impl Settings {
         let in_force = InForce::of(&values);
         let policy = values.get(PASSWORD_POLICY).and_then(|text| named(text, schema).ok());
         let password_policy = policy.map(|policy| policy.norm);
-        Ok(Settings { record, naming_contexts: contexts, admin, values, in_force, password_policy })
+        let admin_text = admin.as_ref().map(|admin| admin.dn.to_string()).unwrap_or_default();
+        Ok(Settings { record, naming_contexts: contexts, admin, admin_text, values, in_force, password_policy })
     }
 
     /// Decodes the stored record.
