@@ -65,6 +65,8 @@ impl CtlError {
     pub fn of_read(status: &Status) -> CtlError {
         match status.code() {
             _ if closed_without_reply(status) => CtlError::Unreachable(message(status)),
+            // Only the transport's errors have a cause. This one is the node's own answer.
+            Code::Unavailable if std::error::Error::source(status).is_none() => CtlError::Unreachable(message(status)),
             Code::Unknown | Code::DeadlineExceeded | Code::Cancelled | Code::Unavailable => {
                 CtlError::Unreachable(format!("the node did not answer: {}", message(status)))
             }
@@ -163,6 +165,13 @@ mod tests {
         }
         assert_eq!(CtlError::Usage(String::new()).exit_status(), 2);
         assert_eq!(CtlError::Local(String::new()).exit_status(), 1);
+    }
+
+    #[test]
+    fn a_node_that_cannot_serve_a_read_has_still_answered() {
+        assert_eq!(CtlError::of_read(&Status::unavailable("no quorum")).to_string(), "no quorum");
+        let silent = CtlError::of_read(&Status::deadline_exceeded("")).to_string();
+        assert!(silent.starts_with("the node did not answer"), "{silent}");
     }
 
     #[test]

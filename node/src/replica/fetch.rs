@@ -78,7 +78,7 @@ impl Fetch for Fetcher {
             *last_warning = Some(Instant::now());
             let why = match failures.is_empty() {
                 true => "no other node is known; restore a backup if there is none".to_owned(),
-                false => format!("{}; start one of these nodes", failures.join("; ")),
+                false => format!("{}; one of these nodes must run and have the data", failures.join("; ")),
             };
             tracing::warn!(contains, damage, "the directory could not be fetched yet: {why}");
         }

@@ -93,7 +93,7 @@ fn a_former_leader_whose_store_is_replaced_discards_its_uncommitted_entries() {
     leader.stop();
     flip_bits(leader, IN_THE_SCHEMA);
     leader.start();
-    eventually(leader, |node| node.output().contains("start one of these nodes"));
+    eventually(leader, |node| node.output().contains("one of these nodes must run"));
     assert!(TcpStream::connect(leader.ldap).is_err(), "a client would wait instead of trying another node");
     leader.kill();
     others.iter_mut().for_each(Node::start);
