@@ -5,6 +5,8 @@
 
 use std::io;
 
+use openraft::LogIdOptionExt;
+
 use super::LogStore;
 use crate::types::{LogId, vote_no_lower_than};
 
@@ -25,7 +27,7 @@ impl LogStore {
         }
         // Keep every entry that may be committed, although the state contains it. If the state is
         // lost again before the purge, the node must still remember what it has acknowledged.
-        let (mut low, mut high) = (self.first_index(), applied.index.min(last.map_or(0, |last| last.index + 1)));
+        let (mut low, mut high) = (self.first_index(), applied.index.min(last.next_index()));
         let mut kept = purged;
         while low < high {
             let middle = low + (high - low) / 2;
@@ -35,7 +37,7 @@ impl LogStore {
             }
         }
         if kept != last {
-            let entries = last.map_or(0, |last| last.index + 1) - kept.map_or(0, |kept| kept.index + 1);
+            let entries = last.next_index() - kept.next_index();
             tracing::info!(entries, "discarding the end of the log, which the cluster never committed");
         }
         self.truncate(kept).await

@@ -88,10 +88,9 @@ impl ArgonHash {
     }
 
     pub fn verify(&self, clear: &[u8], workspace: &mut Workspace) -> Verdict {
-        let (mut derived, blocks) = (vec![0; self.hash.len()], self.context.params().memory_blocks() as usize);
-        // Free memory that is too small first. The old and the new must not exist together.
-        let kept = workspace.0.take().filter(|hasher| hasher.reserved_blocks() >= blocks);
-        let mut hasher = kept.unwrap_or_else(|| self.context.hasher());
+        let mut derived = vec![0; self.hash.len()];
+        // A hasher frees memory that is too small before it allocates more.
+        let mut hasher = workspace.0.take().unwrap_or_else(|| self.context.hasher());
         hasher.set_argon2(self.context);
         let hashed = hasher.hash_into(clear, &self.salt, &mut derived);
         workspace.0 = (self.memory_kib() <= MEMORY_KIB).then_some(hasher);
