@@ -22,11 +22,10 @@ use crate::service::peer::PeerServer;
 use crate::service::raft::RaftServer;
 use crate::state::clocks::ClockStatus;
 use crate::state::inner::{Inner, Phase};
-use crate::state::leader::Leader;
 use crate::state::outage::{NO_QUORUM, Outage, ROLL_CALL_AFTER, WithoutQuorum};
 use crate::state::requests::Proposed;
 use crate::state::running::Running;
-use crate::status::ClusterStatus;
+use crate::status::{ClusterStatus, Role};
 
 /// How long a graceful shutdown waits for the leadership transfer.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -247,9 +246,11 @@ impl Cluster {
     /// Transfers leadership if this node leads and has a successor. The node continues as a
     /// follower.
     pub async fn hand_over(&self) {
-        if let Some(running) = self.inner.running()
-            && running.leader() == Leader::Me
-            && self.status().members.iter().filter(|member| member.voter).count() > 1
+        let status = self.status();
+        // A leader that hears no quorum names no leader. Nobody could succeed it.
+        if status.role == Role::Leader
+            && status.leader.is_some()
+            && status.members.iter().filter(|member| member.voter).count() > 1
         {
             let deadline = Instant::now() + HANDOVER_TIMEOUT;
             if let Err(error) = self.inner.transfer_leader("", deadline).await {

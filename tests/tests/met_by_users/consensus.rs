@@ -45,6 +45,24 @@ fn u16_without_a_quorum_clients_get_their_answer_within_two_seconds() {
 }
 
 #[test]
+fn a_leader_without_a_quorum_says_so_and_stops_without_a_handover() {
+    let mut cluster = ProcessCluster::three();
+    let leader = cluster.leader();
+    (0..3).filter(|n| *n != leader).for_each(|n| cluster.nodes[n].kill());
+    let node = &mut cluster.nodes[leader];
+    eventually(node, |node| String::from_utf8_lossy(&node.admin(&["status"]).stdout).contains(" isolated "));
+    for command in ["verify", "dump"] {
+        let output = node.admin(&[command]);
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(3), "{error}");
+        assert!(error.contains("quorum") || error.contains("majority"), "{error}");
+        assert!(!error.contains("not applied") && !error.contains("did not answer"), "{error}");
+    }
+    assert!(node.stop().success());
+    assert!(!node.output().contains("not handed over"), "{}", node.output());
+}
+
+#[test]
 fn u113_the_address_given_to_member_add_outlasts_a_wrong_configuration() {
     let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..ClusterOptions::default() });
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -167,7 +167,7 @@ fn print(reply: &StatusReply, args: &StatusArgs, screen: bool) -> Result<(), Ctl
             ]);
             let now_s = unix_time().as_secs();
             for node in &printed.nodes {
-                table.add_row(row(node, now_s));
+                table.add_row(row(&printed, node, now_s));
             }
             output::print_table(&table)?;
             output::line(&last_backup(printed.last_backup_s))?;
@@ -229,7 +229,13 @@ fn certificate(certificates: &[PrintedCertificate<'_>], now_s: u64) -> String {
     }
 }
 
-fn row(node: &PrintedNode<'_>, now_s: u64) -> Vec<String> {
+fn row(printed: &Printed<'_>, node: &PrintedNode<'_>, now_s: u64) -> Vec<String> {
+    let role = match node.role {
+        _ if !node.asked => "not asked",
+        // A leader keeps its role without a quorum, but then reports that there is no leader.
+        "leader" if printed.leader.is_none() && node.name == printed.answered_by => "isolated",
+        role => role,
+    };
     let size = |bytes: Option<u64>| bytes.map_or_else(|| NOTHING.to_owned(), output::bytes);
     let memory = match (node.resident_bytes, node.memory_bytes) {
         (Some(resident), Some(memory)) => format!("{} of {}", output::bytes(resident), output::bytes(memory)),
@@ -238,7 +244,7 @@ fn row(node: &PrintedNode<'_>, now_s: u64) -> Vec<String> {
     vec![
         node.name.to_owned(),
         output::id(node.id),
-        if node.asked { node.role } else { "not asked" }.to_owned(),
+        role.to_owned(),
         output::known(node.term),
         output::known(node.applied),
         output::known(node.lag),

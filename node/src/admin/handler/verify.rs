@@ -135,7 +135,13 @@ async fn compare(shared: &Shared, time_limit: Duration) -> Result<(u64, Vec<Repl
         let payload = command.to_payload().map_err(convert::of_refusal)?;
         // Retries are not deduplicated. Only the log index matters, and recording the digests
         // twice is harmless.
-        match parts.cluster.propose(payload, Instant::now() + WRITE_DEADLINE).await {
+        let proposed = tokio::select! {
+            proposed = parts.cluster.propose(payload, Instant::now() + WRITE_DEADLINE) => proposed,
+            why = parts.cluster.quorum_lost() => {
+                return Err(Status::unavailable(format!("cannot compare the nodes: {why}; see \"bindery status\"")));
+            }
+        };
+        match proposed {
             Ok(proposed) if proposed.reply.is_empty() && tries < ATTEMPTS_MAX => tries += 1,
             Err(ProposeError::Unknown { .. }) if tries < ATTEMPTS_MAX => tries += 1,
             Err(error) => return Err(convert::of_propose(&error)),
