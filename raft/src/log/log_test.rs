@@ -185,6 +185,28 @@ fn a_corrupt_durable_record_is_detected() {
     assert!(matches!(result, Err(LogError::Damaged { .. })));
 }
 
+#[test]
+fn a_durable_record_that_the_disk_has_zeroed_is_detected() {
+    for size in [100, 464, 512, 1000, 1500] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let open =
+            |in_use| LogStore::open(&path, IDENTITY, in_use, options(LogKind::Segmented, true, Arc::new(OsFiles)));
+        let mut log = open(false).unwrap();
+        for (index, size) in [(0, size), (1, 10)] {
+            assert!(append(&mut log, vec![entry(1, index, size)]).now_or_never().unwrap());
+        }
+        drop(log);
+        let mut files = std::fs::read_dir(&path).unwrap().map(|file| file.unwrap().path());
+        let segment = files.find(|file| file.extension().is_some_and(|end| end == "log")).unwrap();
+        let mut bytes = std::fs::read(&segment).unwrap();
+        let second = 4 + bytes[4..].windows(4).position(|word| word == &bytes[..4]).unwrap();
+        bytes[..second].fill(0);
+        std::fs::write(&segment, bytes).unwrap();
+        assert!(matches!(open(true), Err(LogError::Damaged { .. })), "{size}");
+    }
+}
+
 /// The state that must survive a crash.
 #[derive(Default)]
 struct Model {

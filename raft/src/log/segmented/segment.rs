@@ -17,6 +17,8 @@ use crate::log::{LogError, Record};
 const SPARSE_STEP: u64 = 32;
 /// The read-ahead during verification.
 const SCAN_BYTES: usize = 1 << 20;
+/// Verification skips this many zeros at once. The number must be a multiple of [`ALIGN`].
+const ZERO_RUN: [u8; 512] = [0; 512];
 /// The step of [`Segment::zero_ahead`]. It lasts for dozens of small appends, and delays a sync
 /// very little.
 pub(super) const ZEROED_BYTES: usize = 64 << 10;
@@ -236,6 +238,11 @@ impl Scan {
     fn claims_durable(&mut self, offset: u64, index: u64, generation: u64, truncation: Truncation) -> io::Result<bool> {
         let mut at = offset;
         while at + HEADER_BYTES as u64 <= self.length {
+            // Most of a tail was zeroed ahead, and no record begins with a zero.
+            if self.bytes(at, ZERO_RUN.len())? == Some(&ZERO_RUN) {
+                at += ZERO_RUN.len() as u64;
+                continue;
+            }
             if let Some((header, _)) = self.record(at)?
                 && header.generation >= generation
                 && !truncation.cuts(header.index, header.generation)
