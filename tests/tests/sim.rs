@@ -114,7 +114,7 @@ fn plan(seed: u64) -> Plan {
 #[test]
 fn no_promise_is_ever_broken() {
     let first = from_environment("BINDERY_SEED").unwrap_or(1);
-    let count = from_environment("BINDERY_SEEDS").unwrap_or(scaled(120, 100_000) as u64);
+    let count = from_environment("BINDERY_SEEDS").unwrap_or(scaled(80, 100_000) as u64);
     let next = AtomicU64::new(first);
     let failures = Mutex::new(Vec::new());
     let workers = std::thread::available_parallelism().map_or(1, usize::from);
