@@ -4,6 +4,7 @@
 //! The first node is never restarted, so whatever it leaks adds up over the whole run.
 
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::os::unix::fs::FileExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -61,7 +62,7 @@ fn deal(rng: &mut Rng) -> Vec<(Trouble, Failure)> {
     troubles.into_iter().zip(failures).collect()
 }
 
-/// A running `bindery watch`.
+/// A running program with a connection to the gRPC port.
 struct Administrator(Child);
 
 impl Drop for Administrator {
@@ -192,6 +193,18 @@ impl Chaos<'_> {
         self.disks[node - 1].free();
     }
 
+    /// Connects to the first node as an administrator, and sends nothing after the TLS handshake.
+    fn silent_administrator(&self) -> Administrator {
+        let mut command = network::on(self.cluster, OFFICE, "");
+        command.args(["openssl", "s_client", "-alpn", "h2", "-connect", &self.cluster.nodes[0].grpc.to_string()]);
+        command.args(["-quiet", "-cert", "admin/tls.crt", "-key", "admin/tls.key"]);
+        command.current_dir(self.cluster.certificates()).stdout(Stdio::piped()).stderr(Stdio::null());
+        patiently("the node sends its HTTP/2 settings", || {
+            let mut silent = Administrator(command.stdin(Stdio::null()).spawn().unwrap());
+            silent.0.stdout.as_mut().unwrap().read_exact(&mut [0]).map(|()| silent)
+        })
+    }
+
     /// Lets administrators watch the first node, and then disconnects their machine.
     fn lose_administrators(&self) {
         let watch = |name: &str| {
@@ -212,7 +225,8 @@ impl Chaos<'_> {
                 .map(|()| watcher)
             })
         };
-        let _administrators = ["watch-1.txt", "watch-2.txt"].map(watch);
+        // The watches start last, which leaves time for the settings to be acknowledged.
+        let _administrators = (self.silent_administrator(), ["watch-1.txt", "watch-2.txt"].map(watch));
         machines(self.cluster).cut_off(&[OFFICE]);
     }
 

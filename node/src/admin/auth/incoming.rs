@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -34,6 +35,9 @@ const UNAUTHENTICATED_MAX: usize = 32;
 /// may take. After a failed ping, HTTP/2 closes only once it has written a last frame, which a
 /// full send buffer prevents.
 const UNDELIVERED_TIMEOUT_MS: u32 = 30_000;
+/// How often TCP probes a silent caller. Pings begin only after the HTTP/2 preface, so nothing else
+/// notices a caller that vanishes before it has sent that.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The remote end of a connection.
 #[derive(Clone, Default)]
@@ -115,7 +119,10 @@ pub fn incoming(
 async fn accept(stream: TcpStream, network: NodeNetwork, lobby: &Arc<Lobby>) -> io::Result<Accepted> {
     // Otherwise every small write waits for a delayed ACK.
     stream.set_nodelay(true)?;
-    rustix::net::sockopt::set_tcp_user_timeout(&stream, UNDELIVERED_TIMEOUT_MS)?;
+    sockopt::set_tcp_user_timeout(&stream, UNDELIVERED_TIMEOUT_MS)?;
+    sockopt::set_socket_keepalive(&stream, true)?;
+    sockopt::set_tcp_keepidle(&stream, PROBE_INTERVAL)?;
+    sockopt::set_tcp_keepintvl(&stream, PROBE_INTERVAL)?;
     let mut caller = Caller { address: stream.peer_addr().ok(), ..Caller::default() };
     let transport = match &network.protection {
         Protection::Tls(tls) => Transport::Tls(Box::new(tls.accept(stream).await?)),
