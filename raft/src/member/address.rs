@@ -71,7 +71,8 @@ impl Inner {
         let asked =
             join_all(others.chain(self.others().map(|peer| &peer.address)).map(|address| self.ask(address))).await;
         let mut known = asked.into_iter().flatten().map(|hello| hello.leader_address);
-        let address = known.find(|address| !address.is_empty())?;
+        // The others may not know yet that this node has stepped down.
+        let address = known.find(|address| !address.is_empty() && *address != self.options.advertise)?;
         let leader = self.ask(&address).await.ok()?.node_id;
         let request = wire::ChangeRequest {
             change: Some(wire::change_request::Change::Readdress(member_to_wire(&member))),
