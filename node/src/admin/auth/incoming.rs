@@ -35,8 +35,8 @@ const UNAUTHENTICATED_MAX: usize = 32;
 /// may take. After a failed ping, HTTP/2 closes only once it has written a last frame, which a
 /// full send buffer prevents.
 const UNDELIVERED_TIMEOUT_MS: u32 = 30_000;
-/// How often TCP probes a silent caller. Pings begin only after the HTTP/2 preface, so nothing else
-/// notices a caller that vanishes before it has sent that.
+/// How often TCP probes a silent caller. Pings begin only after the HTTP/2 preface, so nothing
+/// else notices a caller that vanishes before it has sent that.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The remote end of a connection.
