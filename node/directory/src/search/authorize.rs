@@ -37,7 +37,7 @@ impl ReadView {
     /// Returns the DN of an identity, which is empty for an anonymous client.
     pub fn dn_of_identity(&self, identity: &Identity) -> String {
         match identity {
-            Identity::Admin => self.settings().admin_dn().map(ToString::to_string).unwrap_or_default(),
+            Identity::Admin => self.settings().admin_text().to_owned(),
             other => other.dn().unwrap_or_default().to_owned(),
         }
     }

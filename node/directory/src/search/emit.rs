@@ -105,7 +105,7 @@ impl Picker {
         } else {
             self.exceptions.retain(|id| !self.skipped.contains(id));
         }
-        let (schema, is_plain) = (&*view.config.schema, !types_only && !selection.tests_values());
+        let (names, is_plain) = (&*view.config.plain_names, !types_only && !selection.tests_values());
         let (users, operationals) = (selection.all_user_attributes(), selection.all_operational_attributes());
         for (attributes, all) in [(entry.user_attributes(), users), (entry.operational_attributes(), operationals)] {
             if !all && !selection.has_named() {
@@ -115,10 +115,13 @@ impl Picker {
                 let is_detailed = rights.is_detailed(attribute.id());
                 let is_picked = (all || selection.names(attribute.id(), |options| attribute.has_options(options)))
                     && (is_detailed || self.exceptions.contains(&attribute.id()) != sees_rest);
-                let Some(kind) = schema.attribute_by_id(attribute.id()).filter(|_| is_picked) else { continue };
-                if is_plain && !is_detailed && attribute.out_of_line().is_none() && !view.respells(kind) {
-                    attribute.put_ber(kind.name(), &mut self.made);
-                } else {
+                if !is_picked {
+                    continue;
+                }
+                let is_as_stored = is_plain && !is_detailed && attribute.out_of_line().is_none();
+                if is_as_stored && let Some(name) = names.get(attribute.id()) {
+                    attribute.put_ber(name, &mut self.made);
+                } else if let Some(kind) = view.schema().attribute_by_id(attribute.id()) {
                     self.put_shown(view, (id, &attribute, kind), (selection, types_only), rights)?;
                 }
             }

@@ -213,7 +213,15 @@ impl ReadView {
         let (name, follows) = (name?, request.aliases.base && self.aliases()?.is_some());
         let followed = follows.then(|| self.follow(name.clone(), asker)).transpose()?;
         let name = followed.as_ref().unwrap_or(name);
-        match dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm)? {
+        let contexts = self.config.settings.naming_contexts();
+        let single_suffix = contexts.len() == 1 && contexts[0].norm == name.norm;
+        let resolve = || dit::resolve(&self.store, contexts, &name.norm);
+        let resolved = match self.specials.single_suffix.get() {
+            _ if !single_suffix => resolve()?,
+            Some(known) => *known,
+            None => resolve().map(|found| *self.specials.single_suffix.get_or_init(|| found))?,
+        };
+        match resolved {
             Resolved::Root => Ok(Base::Root),
             Resolved::Found { id } => {
                 if let Some(uris) = self.base_referral(id, &[], request, asker)? {
@@ -227,8 +235,7 @@ impl ReadView {
                 if !rights.has(Rights::SEARCH) {
                     return Err(access::no_access("search here"));
                 }
-                let contexts = self.config.settings.naming_contexts();
-                Ok(Base::Entry { id, single_suffix: contexts.len() == 1 && contexts[0].norm == name.norm })
+                Ok(Base::Entry { id, single_suffix })
             }
             Resolved::Missing { nearest, missing } => {
                 if let Some(id) = nearest

@@ -3,6 +3,7 @@
 //! Entries keep the spelling in which they were loaded. Changing it on the way out also covers
 //! existing data, and leaves dumps equal to their input. Nearly all values are only scanned.
 
+use crate::settings::is_respelled;
 use crate::state::view::ReadView;
 use bindery_model::dn::Dn;
 use bindery_model::matching::MatchingRule;
@@ -24,7 +25,7 @@ impl ReadView {
     /// Returns whether [`Self::respelled`] can change values of this attribute.
     #[inline]
     pub(super) fn respells(&self, attribute: &AttributeType) -> bool {
-        attribute.syntax.is_dn_valued() || Some(attribute.id) == self.config.schema.object_class_attribute()
+        is_respelled(attribute, &self.config.schema)
     }
 
     /// Returns `None` if clients see `value` unchanged.

@@ -1,6 +1,7 @@
 //! Everything that an administrator has configured, as one value for each version.
 
 use super::known::{AUTHZ_REGEXP, ID_RANGES, LIMIT_RULES, MEMBER_OF, OFF, REFERENCES, WORDS_MAX};
+use super::plain_names::PlainNames;
 use super::relations::{IdRange, Reference};
 use super::replicated::Settings;
 use super::unique::Unique;
@@ -38,6 +39,7 @@ pub(crate) struct Configuration {
     /// The attributes whose values the history leaves out.
     pub(crate) secrets: Arc<[AttrId]>,
     pub(crate) virtuals: Virtuals,
+    pub(crate) plain_names: Arc<PlainNames>,
     pub(crate) feature_level: u32,
     /// Compiled on first use, since most directories have no SASL clients.
     mapping: Arc<OnceLock<Mapping>>,
@@ -97,6 +99,7 @@ impl Configuration {
                 .collect(),
             secrets: passwords.flat_map(|own| schema.subtypes(own.id)).copied().collect(),
             virtuals: Virtuals::of(&schema),
+            plain_names: Arc::new(PlainNames::of(&schema)),
             mapping: Arc::default(),
             feature_level,
             schema,

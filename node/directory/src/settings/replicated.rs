@@ -76,7 +76,7 @@ impl Settings {
     }
 
     /// Returns the text of [`Settings::admin_dn`], which is empty if none is set.
-    pub(crate) fn admin_text(&self) -> &str {
+    pub fn admin_text(&self) -> &str {
         &self.admin_text
     }
 

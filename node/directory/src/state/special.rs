@@ -3,6 +3,7 @@
 
 use crate::groups::GroupCache;
 use crate::index::idset::IdSet;
+use crate::tree::dit::Resolved;
 use crate::tree::subtree_specification::SubtreeSpecification;
 use bindery_model::entry::Entry;
 use bindery_model::schema::{AttrId, ObjectClassId};
@@ -24,6 +25,8 @@ pub(crate) type Once = OnceLock<Option<Special>>;
 /// The special entries of one version. A cell holds `None` if there are none of its class.
 #[derive(Debug, Default)]
 pub(crate) struct Specials {
+    /// The top of a directory that has only one suffix. Most searches begin there.
+    pub(crate) single_suffix: OnceLock<Resolved>,
     pub(crate) referrals: Once,
     pub(crate) aliases: Once,
     pub(crate) subentries: Once,

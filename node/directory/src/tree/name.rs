@@ -89,6 +89,9 @@ pub(crate) struct Names {
     known: HashMap<String, Name>,
     /// The most recent DN without a parent.
     top: Name,
+    /// The last DN that went into `known`, and the length of its parent. Many searches have the
+    /// same base, and a write parses its DN several times.
+    last: (String, usize),
     /// The buffers of the leaf that was replaced last.
     spare: (Option<Rdn>, Option<NormRdn>),
 }
@@ -99,6 +102,10 @@ impl Names {
 
     /// Works like [`Name::parse`]. Every call must pass the same schema.
     pub(crate) fn parse(&mut self, text: &str, schema: &Schema) -> Result<&Name, OpError> {
+        if !text.is_empty() && text == self.last.0 {
+            return Ok(&self.known[&text[text.len() - self.last.1..]]);
+        }
+        self.last.0.clear();
         // If the first RDN is malformed, the full parse below reports the error.
         let first = Rdn::parse_first(text, self.spare.0.take()).ok().filter(|(_, parent)| !parent.is_empty());
         let Some((leaf, parent)) = first else {
@@ -108,15 +115,18 @@ impl Names {
         if self.known.len() == Self::PARENTS_MAX && !self.known.contains_key(parent) {
             self.known.clear();
         }
-        match self.known.entry_ref(parent) {
+        let name = match self.known.entry_ref(parent) {
             EntryRef::Occupied(known) => {
                 let norm = leaf.normalize_reusing(schema, self.spare.1.take()).map_err(name_error)?;
                 let name = known.into_mut();
                 self.spare = (name.dn.replace_leaf(leaf), name.norm.replace_leaf(norm));
-                Ok(name)
+                name
             }
-            EntryRef::Vacant(new) => Ok(new.insert(Name::parse(text, schema)?)),
-        }
+            EntryRef::Vacant(new) => new.insert(Name::parse(text, schema)?),
+        };
+        self.last.0.push_str(text);
+        self.last.1 = parent.len();
+        Ok(name)
     }
 }
 
@@ -154,7 +164,7 @@ mod tests {
             "cn=\"g,g\",dc=example",
             "dc=example",
         ];
-        for text in some.map(str::to_owned).into_iter().chain(many) {
+        for text in some.map(str::to_owned).into_iter().chain(many).flat_map(|text| [text.clone(), text]) {
             let alone = Name::parse(&text, &schema).map(|name| (name.dn, name.norm));
             let in_a_row = names.parse(&text, &schema).map(|name| (name.dn.clone(), name.norm.clone()));
             assert_eq!(in_a_row, alone, "{text}");

@@ -14,8 +14,8 @@ use bindery_model::dn::{Dn, NormDn};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::schema::Schema;
 use bindery_store::View;
+use hashbrown::HashMap;
 use parking_lot::RwLock;
-use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 const SHARDS: usize = 16;

@@ -29,7 +29,7 @@ pub fn get(view: &ReadView) -> GetConfigReply {
     };
     GetConfigReply {
         suffixes: settings.naming_contexts().iter().map(|context| context.dn.to_string()).collect(),
-        admin_dn: settings.admin_dn().map(ToString::to_string).unwrap_or_default(),
+        admin_dn: settings.admin_text().to_owned(),
         settings: KNOWN_SETTINGS.iter().map(setting).collect(),
         access_rules: settings.access_rules_at(view.feature_level()).iter().map(ToString::to_string).collect(),
     }

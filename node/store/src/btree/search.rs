@@ -25,6 +25,7 @@ fn step<R>(
     if !node.is_leaf() {
         return Ok(Step::Child(node.child(node.child_index(key))?));
     }
+    node.preload_slots();
     let Ok(index) = node.search(key) else { return Ok(Step::Absent) };
     let value = node.value(index);
     if value.kind == ValueKind::Inline {

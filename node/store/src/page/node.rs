@@ -20,6 +20,7 @@ const COUNT_AT: usize = 30;
 const PREFIX_AT: usize = 32;
 const HEAP_AT: usize = 34;
 const GARBAGE_AT: usize = 36;
+const CACHE_LINE_BYTES: usize = 64;
 pub const SLOT_BYTES: usize = 8;
 /// Size of the word that precedes a cell's key suffix and value.
 pub const CELL_HEADER_BYTES: usize = 2;
@@ -198,6 +199,13 @@ impl<'a> Node<'a> {
     /// Searches a leaf. Returns `Ok` with the index of `key`, or `Err` with its insertion point.
     pub fn search(self, key: &[u8]) -> Result<usize, usize> {
         self.search_from(key, 0)
+    }
+
+    /// Brings the slots into the processor's cache. Their lines then load side by side, whereas a
+    /// binary search would wait for one after the other.
+    pub fn preload_slots(self) {
+        let slots = &self.bytes[..slots_at(self.bytes) + self.count() * SLOT_BYTES];
+        std::hint::black_box(slots.iter().step_by(CACHE_LINE_BYTES).fold(0, |all, byte| all | byte));
     }
 
     /// Returns the index of the child whose range contains `key`. Cell 0 has no lower bound.
