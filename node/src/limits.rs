@@ -22,6 +22,10 @@ pub const ASSERTION_DEPTH: usize = bindery_model::filter::MAX_DEPTH - 1;
 /// The stack of a thread that serves clients. Filters of the greatest depth need about 500 KiB,
 /// and several times that without optimisation. Untouched pages take no memory.
 pub const STACK_BYTES: usize = 8 << 20;
+/// The threads of a runtime for blocking work: apply, checkpoints, log reads, LDIF parsing and
+/// password hashing (which has its own limit). Few of these run at once, and each thread costs a
+/// stack and allocator caches.
+pub const BLOCKING_THREADS: usize = 32;
 /// The sorted searches that keep their keys between two pages. Others scan again for each page.
 pub const PARKED_SORTERS: usize = 64;
 /// A transaction is given up after this long, because other clients may need its memory.
@@ -82,6 +86,8 @@ pub const IDLE_BOUND: Duration = Duration::from_secs(4 * 3600);
 
 /// A search yields its thread after running for this long.
 pub const SEARCH_SLICE: Duration = Duration::from_millis(4);
+/// On a reactor, other connections wait for the slice. The search then continues in the pool.
+pub const SEARCH_SLICE_ON_REACTOR: Duration = Duration::from_micros(250);
 /// A search of up to this many slices (about 20 ms) is not throttled, because a user may be
 /// waiting for it.
 pub const SHORT_SEARCH_SLICES: u32 = 5;

@@ -8,13 +8,13 @@ use bindery_ctl::tls::TlsError;
 use bindery_directory::{Directory, DirectoryError};
 use bindery_raft::{CaughtUpHook, Cluster, Options, StartError, SystemClock, SystemRandomness};
 use bindery_store::OsFiles;
-use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::admin::{self, AdminParts};
 use crate::config::Config;
+use crate::host::client_threads::Spawner;
 use crate::host::lock::{self, LockError};
 use crate::host::memory::connection_bytes;
 use crate::host::{descriptors, work_folder};
@@ -85,9 +85,9 @@ pub enum RunError {
     Signals(#[source] std::io::Error),
 }
 
-/// Runs a node until SIGTERM or SIGINT. LDAP runs on the runtime `clients`, and everything else on
+/// Runs a node until SIGTERM or SIGINT. LDAP runs on `clients`, and everything else on
 /// the caller's runtime.
-pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
+pub async fn serve(config: Config, clients: &Spawner) -> Result<(), RunError> {
     let started = SystemTime::now();
     let mut signalled = std::pin::pin!(stop_signal().map_err(RunError::Signals)?);
     let _lock = lock::data_directory(&config.data)?;
@@ -129,7 +129,11 @@ pub async fn serve(config: Config, clients: &Handle) -> Result<(), RunError> {
     let reads = Reads::new(cluster.clone(), directory.clone());
     let writes = Writes::new(cluster.clone(), &config.name, &*randomness);
     let activity = Arc::new(Activity::default());
-    let capacity = connection_capacity(&config, descriptors, certificates.ldap.is_some());
+    let capacity = connection_capacity(
+        &config,
+        descriptors::connections(descriptors, clients.reactors()),
+        certificates.ldap.is_some(),
+    );
     let connections = capacity.budgeted + capacity.lean;
 
     let (stop, stopped) = watch::channel(false);
@@ -329,10 +333,10 @@ fn stopped_early(fetcher: &Fetcher) -> Result<(), RunError> {
     Ok(())
 }
 
-/// Returns how many LDAP connections the memory and the open files allow.
-fn connection_capacity(config: &Config, descriptors: u64, tls: bool) -> ldap::Capacity {
+/// Returns how many LDAP connections the memory allows, up to `sockets`.
+fn connection_capacity(config: &Config, sockets: usize, tls: bool) -> ldap::Capacity {
     let budgeted = config.budget.connections_max(tls);
-    let all = descriptors::connections(descriptors).min(budgeted + config.budget.lean_connections_max(tls));
+    let all = sockets.min(budgeted + config.budget.lean_connections_max(tls));
     let budgeted = budgeted.min(limits::CONNECTIONS_BUDGETED).min(all);
     ldap::Capacity { budgeted, lean: all - budgeted, bytes_each: connection_bytes(tls) as usize }
 }

@@ -12,16 +12,13 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::support::print_error;
 use crate::config;
 use crate::config::file::{RawConfig, RawSize};
+use crate::host::client_threads::ClientThreads;
+use crate::limits;
 use crate::observe::logging;
 use crate::run;
 
 /// The time allowed for a graceful shutdown after the parent process has exited.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// The thread limit for blocking work: apply, checkpoints, log reads, LDIF parsing and password
-/// hashing (which has its own limit). Few of these run at once, and each thread costs a stack and
-/// allocator caches.
-const BLOCKING_THREADS: usize = 32;
 
 /// Run one node
 ///
@@ -106,7 +103,7 @@ impl ServeArgs {
 
 /// Runs a node until it is told to stop.
 pub fn main(args: ServeArgs) -> u8 {
-    let (cluster, clients) = match (runtime("cluster", CLUSTER_THREADS), runtime("clients", client_threads())) {
+    let (cluster, clients) = match (cluster_runtime(), ClientThreads::start()) {
         (Ok(cluster), Ok(clients)) => (cluster, clients),
         (Err(error), _) | (_, Err(error)) => {
             print_error(&format!("cannot start: {error}"));
@@ -130,7 +127,7 @@ pub fn main(args: ServeArgs) -> u8 {
     if args.stop_with_stdin {
         std::thread::spawn(stop_with_stdin);
     }
-    match cluster.block_on(run::serve(loaded.config, clients.handle())) {
+    match cluster.block_on(run::serve(loaded.config, clients.spawner())) {
         Ok(()) => EXIT_DONE,
         Err(error) => {
             print_error(&error.to_string());
@@ -139,15 +136,14 @@ pub fn main(args: ServeArgs) -> u8 {
     }
 }
 
-/// Builds a runtime with `threads` workers and a blocking pool.
-fn runtime(name: &str, threads: usize) -> std::io::Result<Runtime> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder
+/// Builds the runtime for everything but LDAP.
+fn cluster_runtime() -> std::io::Result<Runtime> {
+    tokio::runtime::Builder::new_multi_thread()
         .enable_all()
-        .thread_stack_size(crate::limits::STACK_BYTES)
-        .thread_name(name)
-        .worker_threads(threads)
-        .max_blocking_threads(BLOCKING_THREADS)
+        .thread_stack_size(limits::STACK_BYTES)
+        .thread_name("cluster")
+        .worker_threads(CLUSTER_THREADS)
+        .max_blocking_threads(limits::BLOCKING_THREADS)
         .build()
 }
 
@@ -155,26 +151,9 @@ fn runtime(name: &str, threads: usize) -> std::io::Result<Runtime> {
 /// to a blocking thread.
 ///
 /// With one worker, a message passes from task to task without waking another thread. Compared
-/// with sharing the [`client_threads`], three nodes on 2 cores handle 7 to 17% more writes per
+/// with sharing the [`ClientThreads`], three nodes on 2 cores handle 7 to 17% more writes per
 /// second for 1 to 64 clients, and heartbeats never wait for a search.
 const CLUSTER_THREADS: usize = 1;
-
-/// Returns the worker count for LDAP clients. A search blocks its thread on a page cache miss, so
-/// it takes more threads than cores to keep the cores busy and several disk reads in flight.
-///
-/// Searches per second with one million entries on 2 cores:
-///
-/// | Threads                  | 2      | 4      | 6      | 8      | 16     |
-/// |--------------------------|--------|--------|--------|--------|--------|
-/// | 1/3 of data in memory    | 12,800 | 16,100 | 19,700 | 19,800 | 16,600 |
-/// | All data in memory       | 36,300 | 34,500 |        | 30,000 |        |
-///
-/// One worker per core, with a spare thread taking over during each read, was slower than 6
-/// workers. One reactor per core, each with its own connections, is 6% faster with all data in
-/// memory, but 13% slower without, and its 99th percentile in memory is nearly twice as high.
-fn client_threads() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from) * 2 + 2
-}
 
 /// Returns the environment variables. Those that are not UTF-8 cannot be settings and are skipped.
 fn utf8_variables() -> impl Iterator<Item = (String, String)> {

@@ -7,6 +7,10 @@ use crate::limits;
 
 /// Descriptors reserved for the log, the store, peers and administrators.
 const RESERVE: u64 = 256;
+/// The reserve is enough for this many reactors of `client_threads`.
+const REACTORS_IN_RESERVE: usize = 8;
+/// A reactor's runtime has four descriptors, and needs another to take over a socket.
+const PER_REACTOR: u64 = 5;
 /// The node accepts this many clients however low the limit is.
 const CONNECTIONS_MIN: u64 = 16;
 
@@ -24,15 +28,16 @@ pub fn raise() -> u64 {
 }
 
 /// Returns how many LDAP connections the node can accept without using its reserve.
-pub fn connections(descriptors: u64) -> usize {
+pub fn connections(descriptors: u64, reactors: usize) -> usize {
+    let reserve = RESERVE + PER_REACTOR * reactors.saturating_sub(REACTORS_IN_RESERVE) as u64;
     let wanted = limits::CONNECTIONS_BUDGETED as u64;
-    let possible = descriptors.saturating_sub(RESERVE).max(CONNECTIONS_MIN);
+    let possible = descriptors.saturating_sub(reserve).max(CONNECTIONS_MIN);
     if possible < wanted {
         tracing::warn!(
             descriptors,
             connections = possible,
             "the limit on open files restricts the number of LDAP connections: raise it (ulimit -n) to {}",
-            wanted + RESERVE
+            wanted + reserve
         );
     }
     possible.min(limits::CONNECTIONS as u64) as usize
@@ -44,8 +49,9 @@ mod tests {
 
     #[test]
     fn clients_never_take_the_descriptors_of_the_log() {
-        assert_eq!(connections(1024), 768);
-        assert_eq!(connections(100), 16);
-        assert_eq!(connections(u64::MAX), limits::CONNECTIONS);
+        assert_eq!(connections(1024, 2), 768);
+        assert_eq!(connections(1024, 64), 488);
+        assert_eq!(connections(100, 2), 16);
+        assert_eq!(connections(u64::MAX, 2), limits::CONNECTIONS);
     }
 }

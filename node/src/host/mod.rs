@@ -4,10 +4,12 @@
 //!   `units` parses and formats sizes.
 //! * Files: `disk` measures space, `lock` locks the data directory, `work_folder` holds temporary
 //!   files, `descriptors` raises the limit on open files, and `secrets` checks who can read keys.
-//! * Processor: `background` runs low-priority threads, and `process` reports resource usage.
+//! * Processor: `client_threads` serves connections, `background` runs low-priority threads, and
+//!   `process` reports resource usage.
 //! * The log: `repeats` limits the rate of a line.
 
 pub mod background;
+pub mod client_threads;
 pub mod descriptors;
 pub mod disk;
 pub mod lock;

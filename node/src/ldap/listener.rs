@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tokio::net::{TcpListener, UnixListener, UnixStream};
-use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use super::link::Link;
@@ -13,6 +12,7 @@ use super::proxy;
 use super::server::Server;
 use super::session::Session;
 use crate::config::ldap::{Endpoint, LdapListener};
+use crate::host::client_threads::Spawner;
 use crate::host::repeats::Repeats;
 use crate::limits;
 use crate::net::accept;
@@ -90,17 +90,17 @@ async fn listen_locally(path: &Path) -> std::io::Result<UnixListener> {
     Ok(socket)
 }
 
-/// Serves a listener on the runtime `clients` until `stop` becomes true.
+/// Serves a listener on `clients` until `stop` becomes true.
 pub fn serve(
-    clients: &Handle,
+    clients: &Spawner,
     server: Arc<Server>,
     listening: Listening,
     stop: watch::Receiver<bool>,
 ) -> tokio::task::JoinHandle<()> {
-    clients.spawn(accept_loop(server, listening, stop))
+    clients.pool().spawn(accept_loop(clients.clone(), server, listening, stop))
 }
 
-async fn accept_loop(server: Arc<Server>, listening: Listening, mut stop: watch::Receiver<bool>) {
+async fn accept_loop(clients: Spawner, server: Arc<Server>, listening: Listening, mut stop: watch::Receiver<bool>) {
     loop {
         let admit = async {
             (accept::patiently("LDAP", || listening.socket.accept()).await, server.slots.take(&server.idle).await)
@@ -110,7 +110,7 @@ async fn accept_loop(server: Arc<Server>, listening: Listening, mut stop: watch:
             _ = stop.wait_for(|stop| *stop) => return,
         };
         let (server, listener, stop) = (server.clone(), listening.listener.clone(), stop.clone());
-        tokio::spawn(async move {
+        clients.spawn_connection(async move {
             static FAILURES: Repeats = Repeats::none();
             let peer = transport.peer();
             let beginning = begin(&server, &listener, transport);

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -36,6 +37,21 @@ impl Transport {
             Transport::Tls(stream) => stream.get_ref().0.ready(Interest::READABLE).now_or_never(),
         };
         ready.is_some_and(|ready| ready.map_or(true, |ready| ready.is_read_closed()))
+    }
+
+    /// Makes the calling runtime watch the socket, instead of the one that has done so far. After a
+    /// failure, such as a lack of file descriptors, the socket works as before.
+    pub fn watch_here(&mut self) -> io::Result<()> {
+        let tcp = match self {
+            Transport::Tcp(stream) => stream,
+            Transport::Tls(stream) => stream.get_mut().0,
+            Transport::Unix(stream) => {
+                *stream = UnixStream::from_std(stream.as_fd().try_clone_to_owned()?.into())?;
+                return Ok(());
+            }
+        };
+        *tcp = TcpStream::from_std(tcp.as_fd().try_clone_to_owned()?.into())?;
+        Ok(())
     }
 
     /// Returns the client's certificate, if it presented one. The handshake has verified it.

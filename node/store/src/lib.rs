@@ -56,7 +56,7 @@ pub use space::SpaceCounts;
 pub use space::growth_bytes;
 pub use stats::StoreStats;
 pub use store::Store;
-pub use store_file::IoCounts;
+pub use store_file::{IoCounts, reads_by_this_thread};
 pub use tree_builder::TreeBuilder;
 pub use txn::WriteTxn;
 pub use version::{TreeDigest, TreeId};

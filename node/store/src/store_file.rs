@@ -1,11 +1,21 @@
 //! The store file. The first I/O error poisons it, after which nothing is read or written.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crate::error::{Damage, StoreError};
 use crate::file::{Access, File, is_disk_full};
 use crate::layout::PagePtr;
+
+thread_local! {
+    static READS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how often the calling thread has waited for a read from any store's file.
+pub fn reads_by_this_thread() -> u64 {
+    READS.get()
+}
 
 /// Wraps the open file with the poison flag, the damage record and I/O counters.
 pub struct StoreFile {
@@ -97,6 +107,7 @@ impl StoreFile {
     }
 
     pub fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<(), StoreError> {
+        READS.set(READS.get() + 1);
         self.reads.fetch_add(1, Ordering::Relaxed);
         self.bytes_read.fetch_add(buffer.len() as u64, Ordering::Relaxed);
         self.run("read", |file| file.read_at(offset, buffer))

@@ -7,6 +7,7 @@ mod loads;
 mod password_flood;
 mod peers;
 mod raft_log;
+mod reactors;
 mod startup;
 
 use bindery_tests::support;

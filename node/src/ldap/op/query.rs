@@ -10,6 +10,7 @@ use bindery_model::filter::Filter;
 use bindery_wire::{entry, response};
 use smallvec::SmallVec;
 
+use crate::host::client_threads;
 use crate::ldap::connection::Connection;
 use crate::ldap::respond::Answer;
 use crate::limits;
@@ -143,9 +144,11 @@ impl Query {
         let mut check = || {
             let now = Instant::now();
             let since = *first_check.get_or_insert(now);
+            let slice =
+                client_threads::current_reactor().map_or(limits::SEARCH_SLICE, |_| limits::SEARCH_SLICE_ON_REACTOR);
             if self.is_late(now) {
                 Check::TimeUp
-            } else if now - since >= limits::SEARCH_SLICE.max(since - began) || !has_turn() {
+            } else if now - since >= slice.max(since - began) || !has_turn() {
                 Check::Pause
             } else {
                 Check::Continue

@@ -26,6 +26,7 @@ use super::op::query::{Slice, Sliced};
 use super::op::search::{RunningSearch, Started};
 use super::respond::{self, Answer};
 use super::server::Server;
+use crate::host::client_threads;
 use crate::limits;
 use crate::net::transport::Transport;
 use crate::observe::activity::operations::Operation;
@@ -99,6 +100,8 @@ pub struct Session {
     tick: Option<Pin<Box<Sleep>>>,
     /// Input has arrived since the tick was set.
     is_active: bool,
+    /// The reactor that watches the socket, if the pool does not.
+    reactor: Option<usize>,
 }
 
 impl Session {
@@ -119,6 +122,7 @@ impl Session {
             last_search: None,
             tick: None,
             is_active: false,
+            reactor: None,
             connection,
         }
     }
@@ -144,7 +148,7 @@ impl Session {
                 () = &mut stopped => None,
             };
             match read {
-                Some(Ok(())) => {}
+                Some(Ok(())) => client_threads::keep_step().await,
                 Some(Err(End::Stalled)) if self.incoming.is_some() => {
                     return self.connection.log_closing("a large request arrives too slowly");
                 }
@@ -167,14 +171,14 @@ impl Session {
     /// Upgrades the connection to TLS (RFC 4511 4.14). The client keeps its identity, a choice
     /// that RFC 4513 3.1.2 leaves to the server.
     async fn start_tls(self) -> Option<Session> {
-        let Session { stream, mut connection, buffers, .. } = self;
+        let Session { stream, mut connection, buffers, reactor, .. } = self;
         let (Transport::Tcp(stream), Some(tls)) = (stream, &connection.server.tls) else { return None };
         match tls.accept(stream).await {
             Ok((stream, channel)) => {
                 connection.link.tls = Some(Box::new(channel));
                 // A login must not begin outside TLS and end inside.
                 connection.scram = None;
-                Some(Session::over(Transport::Tls(Box::new(stream)), connection, buffers))
+                Some(Session { reactor, ..Session::over(Transport::Tls(Box::new(stream)), connection, buffers) })
             }
             Err(error) => {
                 connection.log_closing(format_args!("StartTLS: {error}"));
@@ -279,6 +283,10 @@ impl Session {
                     self.flush().await?;
                 }
             }
+        }
+        // No budget covers the responses that wait here, so only small ones do.
+        if (1..=limits::READ_BUFFER_BYTES).contains(&self.connection.output.len()) {
+            client_threads::keep_step().await;
         }
         self.flush().await?;
         Ok(Next::Read)
@@ -434,6 +442,15 @@ impl Session {
         }
     }
 
+    /// If the task has changed runtimes, moves the socket and the tick there too. Otherwise each
+    /// request would wake two threads.
+    fn follow_task(&mut self) {
+        let reactor = client_threads::current_reactor();
+        if reactor != self.reactor && self.stream.watch_here().is_ok() {
+            (self.reactor, self.tick) = (reactor, None);
+        }
+    }
+
     /// Waits for input until a whole tick has passed without any. Then frees the buffers, because
     /// idle connections are too numerous to keep large ones. Returns `None` if the caller still
     /// has to read.
@@ -442,6 +459,7 @@ impl Session {
             return None;
         }
         loop {
+            self.follow_task();
             if let Some(tick) = &mut self.tick {
                 tokio::select! {
                     biased;
@@ -454,6 +472,8 @@ impl Session {
                 break;
             }
         }
+        // The pause has moved the task to the pool.
+        self.follow_task();
         (self.connection.output, self.connection.last_bind, self.last_search) = Default::default();
         if self.input.is_empty() {
             self.input = Vec::with_capacity(limits::IDLE_BUFFER_BYTES);

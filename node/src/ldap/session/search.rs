@@ -7,6 +7,7 @@ use futures_util::FutureExt;
 use tokio::io::AsyncReadExt;
 
 use super::{End, Session, large_message_time};
+use crate::host::client_threads;
 use crate::ldap::dispatch::{self, Interruption};
 use crate::ldap::large::SENT_COPIES;
 use crate::ldap::op::query::{Slice, Sliced};
@@ -35,6 +36,7 @@ impl Session {
             search.wait(self.flush()).await?;
             // Every connection may be waiting for a turn, and no budget covers their buffers.
             self.connection.output = Vec::new();
+            client_threads::expect_long_work();
             // Let the runtime poll the sockets, also between searches that were sent together.
             tokio::task::yield_now().await;
             let mut outgoing = None;

@@ -1,0 +1,63 @@
+//! Measures what one poll of a task costs its thread.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use rustix::time::{ClockId, clock_gettime};
+
+use super::placement::{Cost, QUICK_POLL, Work};
+
+/// Reading a thread's CPU time takes a system call, so polls share a reading of up to this age.
+const READING_AGE_MAX: Duration = Duration::from_micros(250);
+
+thread_local! {
+    /// The thread's last reading of its CPU time, and when it took it.
+    static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
+    static IS_LONG: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Moves the calling connection to the pool when it next waits, or keeps it there.
+pub fn expect_long_work() {
+    IS_LONG.set(true);
+}
+
+/// Runs `poll`, and returns its result with its cost.
+pub fn measure<T>(poll: impl FnOnce() -> T) -> (T, Cost) {
+    let (began, reads) = (Instant::now(), bindery_store::reads_by_this_thread());
+    let recent = READING.get().filter(|(taken, _)| began - *taken <= READING_AGE_MAX);
+    let reading = recent.unwrap_or_else(|| (began, cpu_time()));
+    READING.set(Some(reading));
+    let result = poll();
+    let (ended, has_read) = (Instant::now(), bindery_store::reads_by_this_thread() != reads);
+    let mut busy = ended - began;
+    // On a busy machine, most slow polls have only been preempted.
+    if busy > QUICK_POLL && !has_read {
+        busy = busy.min(cpu_time().saturating_sub(reading.1));
+    }
+    let work = match IS_LONG.take() {
+        true => Work::Long,
+        false if has_read => Work::Disk,
+        false => Work::Memory,
+    };
+    (result, Cost { began, ended, busy, work })
+}
+
+fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_poll_pays_for_its_own_work_only() {
+        let time = 20 * QUICK_POLL;
+        let ((), worked) = measure(|| {
+            let until = cpu_time() + time;
+            while cpu_time() < until {}
+        });
+        let ((), waited) = measure(|| std::thread::sleep(time));
+        assert!(worked.busy > time / 2 && waited.busy < time / 2, "{worked:?} {waited:?}");
+    }
+}
