@@ -1,25 +1,28 @@
 //! A request does not pay for what does not concern it: other connections, rules or values.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, SUFFIX};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, free_port};
 use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::support::*;
 
-fn median_login(node: &Node) -> Duration {
-    let mut times: Vec<Duration> = (0..201)
-        .map(|_| {
-            // With most ports in use, the client's kernel takes a millisecond to find a free one.
-            let (mut client, began) = (Client::connect(node.ldap).unwrap(), Instant::now());
-            client.bind(&dn("u0"), "secret").unwrap().ok();
-            began.elapsed()
-        })
-        .collect();
-    times.sort();
-    times[100]
+/// Returns the median time to connect and bind. The nodes take turns, so noise hits both alike.
+fn median_logins(nodes: [&Node; 2]) -> [Duration; 2] {
+    let login = |node: &Node| {
+        let began = Instant::now();
+        let _client = login(node, "u0");
+        began.elapsed()
+    };
+    let rounds: Vec<[Duration; 2]> = (0..501).map(|_| nodes.map(login)).collect();
+    [0, 1].map(|at| {
+        let mut times: Vec<Duration> = rounds.iter().map(|round| round[at]).collect();
+        times.sort();
+        times[times.len() / 2]
+    })
 }
 
 #[test]
@@ -27,15 +30,24 @@ fn thousands_of_idle_connections_fit_and_slow_down_nobody() {
     let files = raise_file_limit();
     // Other tests of this process need files too.
     let count = scaled(3000, 20_000).min(files.map_or(usize::MAX, |files| files as usize - scaled(1000, 400)));
-    let cluster = loaded(ClusterOptions { memory: "512MiB".into(), ..single() }, &people(200));
+    let options = || ClusterOptions { memory: "512MiB".into(), ..single() };
+    let (mut cluster, empty) = (ProcessCluster::prepare(options()), loaded(options(), &people(200)));
+    // With most ports towards one address in use, the client's kernel takes a millisecond to find a
+    // free one. The idle connections therefore use a listener of their own.
+    let second = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    edit_config(&cluster.nodes[0], |config| config.replace("listen = [", &format!("listen = [\"ldap://{second}\", ")));
+    cluster.nodes[0].start();
+    cluster.wait_ready(Duration::from_secs(60));
     let node = &cluster.nodes[0];
-    let (alone, before) = (median_login(node), node.resident_bytes());
-    let mut clients: Vec<Client> = (0..count).map(|_| login(node, "u0")).collect();
+    load(node, &people(200));
+    let before = node.resident_bytes();
+    let mut clients: Vec<Client> = (0..count).map(|_| Client::bound(second, &dn("u0"), "secret").unwrap()).collect();
     std::thread::sleep(Duration::from_secs(2));
-    let (among, bytes) = (median_login(node), node.resident_bytes().saturating_sub(before) as usize);
+    let [among, alone] = median_logins([node, &empty.nodes[0]]);
+    let bytes = node.resident_bytes().saturating_sub(before) as usize;
     println!("{count} connections take {} MiB; a login takes {among:?}, and {alone:?} alone", bytes >> 20);
     assert!(bytes < count * (200 << 20) / 20_000 + scaled(8 << 20, 0));
-    assert!(scaled(0, 1) == 0 || among < alone * 2);
+    assert!(scaled(0, 1) == 0 || among < alone.mul_f64(1.3));
     assert!(clients.iter_mut().all(|client| client.who_am_i().is_ok()), "a connection was closed");
 
     // The last connection has only borrowed memory, but can do everything.
