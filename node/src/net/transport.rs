@@ -39,8 +39,8 @@ impl Transport {
         ready.is_some_and(|ready| ready.map_or(true, |ready| ready.is_read_closed()))
     }
 
-    /// Makes the calling runtime watch the socket, instead of the one that has done so far. After a
-    /// failure, such as a lack of file descriptors, the socket works as before.
+    /// Makes the calling runtime watch the socket instead of its present one. After a failure,
+    /// such as a lack of file descriptors, the socket works as before.
     pub fn watch_here(&mut self) -> io::Result<()> {
         let tcp = match self {
             Transport::Tcp(stream) => stream,

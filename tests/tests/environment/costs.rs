@@ -32,8 +32,8 @@ fn thousands_of_idle_connections_fit_and_slow_down_nobody() {
     let count = scaled(3000, 20_000).min(files.map_or(usize::MAX, |files| files as usize - scaled(1000, 400)));
     let options = || ClusterOptions { memory: "512MiB".into(), ..single() };
     let (mut cluster, empty) = (ProcessCluster::prepare(options()), loaded(options(), &people(200)));
-    // With most ports towards one address in use, the client's kernel takes a millisecond to find a
-    // free one. The idle connections therefore use a listener of their own.
+    // With most ports towards one address in use, the client's kernel takes a millisecond to find
+    // a free one. The idle connections therefore use a listener of their own.
     let second = SocketAddr::from(([127, 0, 0, 1], free_port()));
     edit_config(&cluster.nodes[0], |config| config.replace("listen = [", &format!("listen = [\"ldap://{second}\", ")));
     cluster.nodes[0].start();

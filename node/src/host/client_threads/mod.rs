@@ -168,7 +168,7 @@ mod tests {
     /// Runs `task` as a connection, unless a CPU quota leaves no reactors.
     fn run(threads: &ClientThreads, task: impl Future<Output = ()> + Send + 'static) {
         if threads.reactors.is_empty() {
-            return println!("SKIPPED: this process has a CPU quota");
+            return bindery_ctl::output::say("SKIPPED: this process has a CPU quota");
         }
         let (done, ended) = mpsc::channel();
         threads.spawner().spawn_connection(async move {

@@ -1,6 +1,6 @@
 //! A single-threaded runtime that is bound to one core.
 //!
-//! Unbound, two reactors often share a core while another is idle, and are no faster than the pool.
+//! Unbound, reactors often share a core while another is idle, and are no faster than the pool.
 
 use std::cell::Cell;
 use std::io;
@@ -46,7 +46,7 @@ impl Reactor {
             .thread_name("clients")
             .thread_stack_size(limits::STACK_BYTES)
             .max_blocking_threads(limits::BLOCKING_THREADS)
-            // Other threads wake a task when its write is done. It should not wait for 30 searches.
+            // Another thread wakes a task after its write. By default, 30 polls could go first.
             .global_queue_interval(1)
             // A thread that hashes a password must not inherit the reactor's single core.
             .on_thread_start(move || run_on(&allowed))
