@@ -206,7 +206,22 @@ impl Node {
         &self.running.as_ref().expect("running").cluster
     }
 
+    /// Waits until sled has unlocked its files. The threads of a stopped node do that a moment
+    /// later, whereas a real node's locks end with its process.
+    async fn wait_until_unlocked(&self) {
+        let end = Instant::now() + Duration::from_secs(10);
+        for folder in std::fs::read_dir(self.dir.join("log")).into_iter().flatten().flatten() {
+            let Ok(database) = std::fs::File::open(folder.path().join("db")) else { continue };
+            while database.try_lock().is_err() && Instant::now() < end {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            // A child process that another test is starting may share this descriptor.
+            database.unlock().unwrap();
+        }
+    }
+
     pub async fn try_start(&mut self) -> Result<(), StartError> {
+        self.wait_until_unlocked().await;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (options, machine, address) = (self.options.clone(), self.machine.clone(), self.address);
         let clock = self.clock.clone();
