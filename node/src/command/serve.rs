@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use clap::Args;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::support::print_error;
 use crate::config;
 use crate::config::file::{RawConfig, RawSize};
 use crate::host::client_threads::ClientThreads;
-use crate::limits;
+use crate::host::runtime;
 use crate::observe::logging;
 use crate::run;
 
@@ -138,13 +138,7 @@ pub fn main(args: ServeArgs) -> u8 {
 
 /// Builds the runtime for everything but LDAP.
 fn cluster_runtime() -> std::io::Result<Runtime> {
-    tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_stack_size(limits::STACK_BYTES)
-        .thread_name("cluster")
-        .worker_threads(CLUSTER_THREADS)
-        .max_blocking_threads(limits::BLOCKING_THREADS)
-        .build()
+    runtime::configure(Builder::new_multi_thread(), "cluster").worker_threads(CLUSTER_THREADS).build()
 }
 
 /// The worker count for consensus, gRPC and background tasks. Slow work on this runtime must move

@@ -21,7 +21,7 @@ pub use self::meter::expect_long_work;
 use self::placement::Placement;
 pub use self::reactor::current_reactor;
 use self::reactor::{Reactor, Seat, Seats};
-use crate::limits;
+use super::runtime;
 
 /// Owns the threads. Dropping it ends them, and all their tasks.
 pub struct ClientThreads {
@@ -36,13 +36,8 @@ impl ClientThreads {
     /// Starts the threads.
     pub fn start() -> io::Result<ClientThreads> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let pool = Builder::new_multi_thread()
-            .enable_all()
-            .thread_name("clients")
-            .thread_stack_size(limits::STACK_BYTES)
-            .worker_threads(pool_threads(cores))
-            .max_blocking_threads(limits::BLOCKING_THREADS)
-            .build()?;
+        let pool =
+            runtime::configure(Builder::new_multi_thread(), "clients").worker_threads(pool_threads(cores)).build()?;
         let reactors = reactor::start_all(cores)?;
         let seats = reactors.iter().map(Reactor::seats).collect();
         let spawner = Spawner(Arc::new(Runtimes { pool: pool.handle().clone(), seats }));
@@ -96,6 +91,10 @@ impl Spawner {
 
     /// Runs the task of one connection, on whichever thread suits its recent work.
     pub fn spawn_connection(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // Without reactors, there is no reason to measure the task.
+        if self.0.seats.is_empty() {
+            return drop(self.0.pool.spawn(task));
+        }
         let (task, placement) = (Box::pin(task), Placement::new(Instant::now()));
         Roaming { task, placement, seat: None, runtimes: self.0.clone() }.spawn();
     }
@@ -128,7 +127,7 @@ impl Roaming {
             return Poll::Ready(false);
         }
         let suits_reactor = self.placement.record(cost);
-        if suits_reactor == self.seat.is_some() || self.runtimes.seats.is_empty() {
+        if suits_reactor == self.seat.is_some() {
             return Poll::Pending;
         }
         self.seat = if suits_reactor { Seats::take_emptiest(&self.runtimes.seats) } else { None };

@@ -12,6 +12,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 
+use crate::host::runtime;
 use crate::limits;
 
 thread_local! {
@@ -41,11 +42,7 @@ pub struct Reactor {
 
 impl Reactor {
     fn start(core: usize, allowed: CpuSet) -> io::Result<Reactor> {
-        let runtime = Builder::new_current_thread()
-            .enable_all()
-            .thread_name("clients")
-            .thread_stack_size(limits::STACK_BYTES)
-            .max_blocking_threads(limits::BLOCKING_THREADS)
+        let runtime = runtime::configure(Builder::new_current_thread(), "clients")
             // Another thread wakes a task after its write. By default, 30 polls could go first.
             .global_queue_interval(1)
             // A thread that hashes a password must not inherit the reactor's single core.
