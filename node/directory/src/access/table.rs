@@ -175,10 +175,15 @@ impl Table {
         }
     }
 
+    /// Returns whether [`Self::is_detailed`] holds for any attribute.
+    pub(crate) fn has_details(&self) -> bool {
+        !self.details.is_empty()
+    }
+
     /// Returns whether the rights on an attribute can depend on its options or values.
     #[inline]
     pub(crate) fn is_detailed(&self, attribute: AttrId) -> bool {
-        !self.details.is_empty() && self.detail(attribute).is_some()
+        self.has_details() && self.detail(attribute).is_some()
     }
 
     /// Returns both [`Bounds`] of an attribute without options, and with each list that a rule

@@ -3,6 +3,7 @@
 use super::selection::Selection;
 use crate::access::{Rights, Table};
 use crate::error::DirectoryError;
+use crate::settings::is_respelled;
 use crate::state::view::ReadView;
 use crate::tree::out_of_line;
 use bindery_model::entry_codec::{
@@ -105,23 +106,24 @@ impl Picker {
         } else {
             self.exceptions.retain(|id| !self.skipped.contains(id));
         }
-        let (names, is_plain) = (&*view.config.plain_names, !types_only && !selection.tests_values());
+        let (templates, is_plain) = (&view.config.plain_names.attributes, !types_only && !selection.tests_values());
         let (users, operationals) = (selection.all_user_attributes(), selection.all_operational_attributes());
-        for (attributes, all) in [(entry.user_attributes(), users), (entry.operational_attributes(), operationals)] {
+        for (mut rows, all) in [(entry.user_attributes(), users), (entry.operational_attributes(), operationals)] {
             if !all && !selection.has_named() {
                 continue;
             }
-            for attribute in attributes {
+            let sends_most = all && is_plain && sees_rest && !rights.has_details();
+            while let Some(attribute) = match sends_most {
+                true => templates.put_until(&mut rows, &self.exceptions, &mut self.made),
+                false => rows.next(),
+            } {
                 let is_detailed = rights.is_detailed(attribute.id());
                 let is_picked = (all || selection.names(attribute.id(), |options| attribute.has_options(options)))
                     && (is_detailed || self.exceptions.contains(&attribute.id()) != sees_rest);
-                if !is_picked {
+                if !is_picked || is_plain && !is_detailed && templates.put(&attribute, &mut self.made) {
                     continue;
                 }
-                let is_as_stored = is_plain && !is_detailed && attribute.out_of_line().is_none();
-                if is_as_stored && let Some(name) = names.get(attribute.id()) {
-                    attribute.put_ber(name, &mut self.made);
-                } else if let Some(kind) = view.schema().attribute_by_id(attribute.id()) {
+                if let Some(kind) = view.schema().attribute_by_id(attribute.id()) {
                     self.put_shown(view, (id, &attribute, kind), (selection, types_only), rights)?;
                 }
             }
@@ -230,7 +232,8 @@ fn put_large(
 
 /// Encodes `values` as clients see them. Returns `None` if they are stored that way.
 fn respelled(view: &ReadView, attribute: &AttributeType, values: Values<'_>) -> Option<Vec<u8>> {
-    if !view.respells(attribute) || values.clone().all(|value| view.respelled(attribute, value).is_none()) {
+    if !is_respelled(attribute, view.schema()) || values.clone().all(|value| view.respelled(attribute, value).is_none())
+    {
         return None;
     }
     let mut set = Vec::new();

@@ -58,8 +58,7 @@ impl ReadView {
     ) -> Result<Explanation, OpError> {
         let name = Name::parse(base, &self.config.schema)?;
         let id = if name.dn.is_root() { ROOT_ID } else { self.locate(base, identity)? };
-        let contexts = self.config.settings.naming_contexts();
-        let single_suffix = id == ROOT_ID || contexts.len() == 1 && contexts[0].norm == name.norm;
+        let single_suffix = id == ROOT_ID || self.is_single_suffix(&name);
         let node = match scope {
             Scope::Base => Node::All { exact: false },
             _ => self.plan(filter, &filter.resolve_request(&self.config.schema), &self.asker(identity), None)?,
@@ -213,9 +212,8 @@ impl ReadView {
         let (name, follows) = (name?, request.aliases.base && self.aliases()?.is_some());
         let followed = follows.then(|| self.follow(name.clone(), asker)).transpose()?;
         let name = followed.as_ref().unwrap_or(name);
-        let contexts = self.config.settings.naming_contexts();
-        let single_suffix = contexts.len() == 1 && contexts[0].norm == name.norm;
-        let resolve = || dit::resolve(&self.store, contexts, &name.norm);
+        let single_suffix = self.is_single_suffix(name);
+        let resolve = || dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm);
         let resolved = match self.specials.single_suffix.get() {
             _ if !single_suffix => resolve()?,
             Some(known) => *known,
@@ -246,6 +244,10 @@ impl ReadView {
                 Err(self.missing(name, nearest, asker)?)
             }
         }
+    }
+
+    fn is_single_suffix(&self, name: &Name) -> bool {
+        matches!(self.config.settings.naming_contexts(), [only] if only.norm == name.norm)
     }
 
     fn base_referral(

@@ -22,12 +22,6 @@ impl ReadView {
         Dn::respelled(dn, self.config.settings.in_force().escape, &self.config.schema)
     }
 
-    /// Returns whether [`Self::respelled`] can change values of this attribute.
-    #[inline]
-    pub(super) fn respells(&self, attribute: &AttributeType) -> bool {
-        is_respelled(attribute, &self.config.schema)
-    }
-
     /// Returns `None` if clients see `value` unchanged.
     pub fn respelled(&self, attribute: &AttributeType, value: &[u8]) -> Option<Vec<u8>> {
         match attribute.syntax {
@@ -36,7 +30,7 @@ impl ReadView {
                 let (dn, uid) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
                 Some([self.respelled_dn(dn)?.as_bytes(), uid].concat())
             }
-            _ if self.respells(attribute) => {
+            _ if is_respelled(attribute, self.schema()) && !self.config.plain_names.classes.contains(value) => {
                 let name = self.config.schema.object_class(value)?.name().as_bytes();
                 (name != value).then(|| name.to_vec())
             }

@@ -105,6 +105,7 @@ impl Names {
         if !text.is_empty() && text == self.last.0 {
             return Ok(&self.known[&text[text.len() - self.last.1..]]);
         }
+        // From here on, `known` may change.
         self.last.0.clear();
         // If the first RDN is malformed, the full parse below reports the error.
         let first = Rdn::parse_first(text, self.spare.0.take()).ok().filter(|(_, parent)| !parent.is_empty());

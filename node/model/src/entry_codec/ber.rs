@@ -1,8 +1,8 @@
 //! Encodes a PartialAttribute in BER with definite lengths (RFC 4511 4.1.7 and 5.1).
 
-const SEQUENCE: u8 = 0x30;
-const SET: u8 = 0x31;
-const OCTET_STRING: u8 = 0x04;
+pub(super) const SEQUENCE: u8 = 0x30;
+pub(super) const SET: u8 = 0x31;
+pub(super) const OCTET_STRING: u8 = 0x04;
 
 /// Returns the size of the tag and length for an element with `content` bytes of content.
 #[inline]
@@ -63,26 +63,18 @@ pub(super) fn take_value(input: &[u8]) -> Option<(&[u8], &[u8])> {
 /// Appends a PartialAttribute. `options` is `;a;b` or empty, and `set` holds the encoded values.
 #[inline]
 pub(super) fn put_attribute(name: &str, options: &str, set: &[u8], out: &mut Vec<u8>) {
-    match u8::try_from(2 + name.len() + 2 + set.len()) {
-        // In most attributes, every length takes one byte.
-        Ok(content @ ..0x80) if options.is_empty() => {
-            out.extend_from_slice(&[SEQUENCE, content, OCTET_STRING, name.len() as u8]);
-            out.extend_from_slice(name.as_bytes());
-            out.extend_from_slice(&[SET, set.len() as u8]);
-        }
-        _ => put_attribute_head(name, options, set.len(), out),
-    }
+    put_attribute_head(name.as_bytes(), options, set.len(), out);
     out.extend_from_slice(set);
 }
 
 /// Appends a PartialAttribute up to its values, and reserves `set_bytes` for them.
-pub(super) fn put_attribute_head(name: &str, options: &str, set_bytes: usize, out: &mut Vec<u8>) {
+pub(super) fn put_attribute_head(name: &[u8], options: &str, set_bytes: usize, out: &mut Vec<u8>) {
     let description = name.len() + options.len();
     let content = element_bytes(description) + element_bytes(set_bytes);
     out.reserve(element_bytes(content));
     put_header(SEQUENCE, content, out);
     put_header(OCTET_STRING, description, out);
-    out.extend_from_slice(name.as_bytes());
+    out.extend_from_slice(name);
     out.extend_from_slice(options.as_bytes());
     put_header(SET, set_bytes, out);
 }

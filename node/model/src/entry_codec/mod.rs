@@ -28,15 +28,18 @@
 //! encoding is deterministic.
 //!
 //! Read `encode` (the writer) and then `stored` (the reader). Both build on `varint` and `ber`.
+//! `templates` speeds up answers.
 
 mod ber;
 mod encode;
 mod stored;
+mod templates;
 mod varint;
 
 pub use ber::{element_bytes, put_partial_attribute, put_value};
 pub use encode::encode;
 pub use stored::{Rows, StoredAttribute, StoredEntry, Values};
+pub use templates::Templates;
 
 use crate::schema::AttrId;
 

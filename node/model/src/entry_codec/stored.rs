@@ -23,11 +23,11 @@ pub struct StoredEntry<'a> {
 /// One attribute of a stored entry.
 #[derive(Debug, Clone, Copy)]
 pub struct StoredAttribute<'a> {
-    id: AttrId,
-    options: &'a [u8],
-    values: &'a [u8],
+    pub(super) id: AttrId,
+    pub(super) options: &'a [u8],
+    pub(super) values: &'a [u8],
     /// Set if `values` is empty.
-    out_of_line: Option<OutOfLine>,
+    pub(super) out_of_line: Option<OutOfLine>,
 }
 
 /// The values of one attribute, in stored order.
@@ -241,7 +241,10 @@ impl<'a> StoredAttribute<'a> {
     }
 
     pub fn description(&self) -> AttributeDescription {
-        AttributeDescription { id: self.id, options: self.options().map(str::to_owned).collect() }
+        match self.options {
+            [] => AttributeDescription::plain(self.id),
+            _ => AttributeDescription { id: self.id, options: self.options().map(str::to_owned).collect() },
+        }
     }
 
     /// Returns the count and size of the values if they are stored separately.
@@ -262,7 +265,7 @@ impl<'a> StoredAttribute<'a> {
 
     /// Appends the attribute up to its values. The caller must append `set_bytes` of values.
     pub fn put_ber_head(&self, name: &str, set_bytes: usize, out: &mut Vec<u8>) {
-        put_attribute_head(name, self.options_text(), set_bytes, out);
+        put_attribute_head(name.as_bytes(), self.options_text(), set_bytes, out);
     }
 
     /// Appends the attribute without values, for typesOnly (RFC 4511 4.5.1.6).
