@@ -27,6 +27,7 @@ fn step<R>(
     }
     node.preload_slots();
     let Ok(index) = node.search(key) else { return Ok(Step::Absent) };
+    node.preload_cell(index);
     let value = node.value(index);
     if value.kind == ValueKind::Inline {
         return Ok(Step::Found(read(value.bytes)));

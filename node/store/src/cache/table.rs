@@ -19,9 +19,15 @@ pub struct Table {
     mask: usize,
 }
 
+/// Returns the first slot to probe, before masking.
+///
+/// Most pages have four blocks, so eight such neighbours share one line of the processor's cache.
+/// If each had a line of its own, finding a page would take as long as reading it.
 fn hash(block: u64) -> usize {
+    const PLACE_IN_LINE: u64 = 7 << 2;
     // Fibonacci hashing. The high bits are the well-mixed ones.
-    (block.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20) as usize
+    let line = (block & !PLACE_IN_LINE).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20;
+    (line << 3 | (block & PLACE_IN_LINE) >> 2) as usize
 }
 
 fn size(frames: u32) -> usize {
@@ -104,6 +110,24 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
+
+    #[test]
+    fn a_full_cache_of_adjacent_pages_needs_few_probes() {
+        const FRAMES: u32 = 1 << 16;
+        for (order, first) in (0..=8).flat_map(|order| [(order, 0), (order, 1 << 30)]) {
+            let table = Table::new(FRAMES);
+            let blocks = (0..u64::from(FRAMES >> order)).map(|page| first + (page << order));
+            blocks.clone().for_each(|block| table.insert(block, 0));
+            let distance = |block| {
+                let holds = |step: &usize| {
+                    table.slots[(hash(block) + step) & table.mask].load(Ordering::Relaxed) >> FRAME_BITS == block
+                };
+                (0..).find(holds).unwrap()
+            };
+            let total: usize = blocks.clone().map(distance).sum();
+            assert!(total <= 8 * blocks.count(), "order {order}: {total}");
+        }
+    }
 
     proptest! {
         #[test]

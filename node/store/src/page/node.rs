@@ -95,6 +95,11 @@ fn slots_at(bytes: &[u8]) -> usize {
     PAGE_HEADER_BYTES + get_u16(bytes, PREFIX_AT) as usize
 }
 
+/// Reads one byte of each cache line.
+fn preload(bytes: &[u8]) {
+    std::hint::black_box(bytes.iter().step_by(CACHE_LINE_BYTES).fold(0, |all, byte| all | byte));
+}
+
 /// A read-only view of a node.
 #[derive(Clone, Copy)]
 pub struct Node<'a> {
@@ -204,8 +209,14 @@ impl<'a> Node<'a> {
     /// Brings the slots into the processor's cache. Their lines then load side by side, whereas a
     /// binary search would wait for one after the other.
     pub fn preload_slots(self) {
-        let slots = &self.bytes[..slots_at(self.bytes) + self.count() * SLOT_BYTES];
-        std::hint::black_box(slots.iter().step_by(CACHE_LINE_BYTES).fold(0, |all, byte| all | byte));
+        preload(&self.bytes[..slots_at(self.bytes) + self.count() * SLOT_BYTES]);
+    }
+
+    /// Does the same for a cell. Its length is stored inside it, so this assumes the average.
+    pub fn preload_cell(self, index: usize) {
+        let average_bytes = (self.bytes.len() - get_u16(self.bytes, HEAP_AT) as usize) / self.count();
+        let rest = &self.bytes[self.slot(index).0..];
+        preload(&rest[..rest.len().min(average_bytes)]);
     }
 
     /// Returns the index of the child whose range contains `key`. Cell 0 has no lower bound.
