@@ -5,6 +5,7 @@
 //! checks for Abandon and Unbind, and yields to other tasks.
 
 mod search;
+mod stop;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -128,9 +129,8 @@ impl Session {
     }
 
     /// Serves the connection until either side ends it.
-    pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
-        // All sessions share the list of waiters, so each joins it only once.
-        let mut stopped = std::pin::pin!(stopped(&mut stop));
+    pub async fn run(mut self, stop: watch::Receiver<bool>) {
+        let mut stopped = std::pin::pin!(stop::stopped(stop));
         loop {
             match self.serve_received().await {
                 Ok(Next::Read) => {}
@@ -521,10 +521,4 @@ impl Session {
 /// Returns the time allowed for sending or receiving `bytes` of a large message.
 fn large_message_time(bytes: usize) -> Duration {
     limits::LARGE_MESSAGE_STALL + Duration::from_secs((bytes / limits::LARGE_MESSAGE_BYTES_PER_SECOND) as u64)
-}
-
-/// Waits until the node stops.
-async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error means that the sender was dropped, which also counts as a stop.
-    let _ = stop.wait_for(|stop| *stop).await;
 }
