@@ -92,3 +92,33 @@ impl AsyncWrite for Transport {
         either!(self, stream => Pin::new(stream).poll_shutdown(cx))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use tokio::io::AsyncReadExt;
+    use tokio::runtime::{Builder, Runtime};
+
+    use super::*;
+
+    fn runtime() -> Runtime {
+        Builder::new_current_thread().enable_io().build().unwrap()
+    }
+
+    #[test]
+    fn a_moved_unix_socket_keeps_its_input_and_outlives_its_first_runtime() {
+        let (mut client, accepted) = std::os::unix::net::UnixStream::pair().unwrap();
+        accepted.set_nonblocking(true).unwrap();
+        let (first, second) = (runtime(), runtime());
+        let mut transport = first.block_on(async { Transport::Unix(UnixStream::from_std(accepted).unwrap()) });
+        client.write_all(b"before, ").unwrap();
+        second.block_on(async { transport.watch_here().unwrap() });
+        drop(first);
+        client.write_all(b"after").unwrap();
+        drop(client);
+        let mut received = String::new();
+        second.block_on(transport.read_to_string(&mut received)).unwrap();
+        assert_eq!(received, "before, after");
+    }
+}
