@@ -9,10 +9,11 @@ use super::units::{KIB, MIB};
 /// The smallest accepted `memory`.
 pub const MEMORY_MIN_BYTES: u64 = 128 * MIB;
 
-/// The mapped executable, which counts towards the resident size.
-const PROGRAM_BYTES: u64 = 16 * MIB;
+/// The pages of the executable and its libraries that a busy node has mapped.
+const PROGRAM_BYTES: u64 = 22 * MIB;
 
 /// The histogram tables of openraft (26.7 MiB). It builds them for every width but uses only one.
+/// openraft 0.10.2 no longer builds them.
 const HISTOGRAM_TABLES_BYTES: u64 = 27 * MIB;
 
 /// The other needs of an empty node: the runtime, thread stacks, gRPC, the schema and the sled
@@ -75,8 +76,8 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Divides `memory_bytes`, which must be at least [`MEMORY_MIN_BYTES`]. The arena gets a third
-    /// of the minimum, and a growing share of larger sizes.
+    /// Divides `memory_bytes`, which must be at least [`MEMORY_MIN_BYTES`]. The arena gets over a
+    /// quarter of the minimum, and a growing share of larger sizes.
     pub fn divide(memory_bytes: u64) -> Budget {
         assert!(memory_bytes >= MEMORY_MIN_BYTES, "checked with the configuration");
         let extra = memory_bytes - MEMORY_MIN_BYTES;
@@ -188,12 +189,12 @@ mod tests {
     }
 
     #[test]
-    fn the_arena_share_starts_at_a_third_and_grows() {
+    fn the_arena_share_starts_at_a_quarter_and_grows() {
         let share = |memory: u64| Budget::divide(memory).arena_bytes * 100 / memory;
-        assert!(Budget::divide(128 * MIB).arena_bytes >= 40 * MIB, "{}", share(128 * MIB));
+        assert!(Budget::divide(128 * MIB).arena_bytes >= 35 * MIB, "{}", share(128 * MIB));
         let shares: Vec<u64> = [128, 256, 512, 1024, 4096, 16384].map(|mib| share(mib * MIB)).to_vec();
         assert!(shares.is_sorted(), "{shares:?}");
-        assert!(share(512 * MIB) >= 68, "{shares:?}");
+        assert!(share(512 * MIB) >= 66, "{shares:?}");
         assert!(share(16 * GIB) >= 88, "{shares:?}");
     }
 
