@@ -29,8 +29,8 @@ impl Templates {
         Templates { by_id }
     }
 
-    /// Works like [`StoredAttribute::put_ber`]. Returns false, and appends nothing, if the type has
-    /// no template or the values are out of line.
+    /// Works like [`StoredAttribute::put_ber`]. Returns false, and appends nothing, if the type
+    /// has no template or the values are out of line.
     #[inline(always)]
     pub fn put(&self, attribute: &StoredAttribute<'_>, out: &mut Vec<u8>) -> bool {
         let StoredAttribute { id, options, values, .. } = *attribute;
