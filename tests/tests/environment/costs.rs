@@ -63,23 +63,30 @@ fn thousands_of_idle_connections_fit_and_slow_down_nobody() {
 
 #[test]
 fn rules_about_other_subtrees_cost_nothing() {
-    let cluster = loaded(single(), &people(100));
-    let node = &cluster.nodes[0];
     let own = format!("{HIDE_PASSWORDS}access to attrs=mail by self write by users read\naccess to * by users read\n");
     let other =
         |n| format!("access to dn.subtree=ou=unit{n},{SUFFIX} by group=cn=admins{n},{SUFFIX} write by users read\n");
     let rules = [own.clone(), (0..300).map(other).collect::<String>() + &own];
     let searches: Vec<_> = (0..50).map(|n| search(SUFFIX, &format!("(uid=u{n})"))).collect();
-    let time = |rules: &String| {
-        node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
-        let (mut client, began) = (login(node, "u99"), Instant::now());
+    let clusters = rules.map(|rules| {
+        let cluster = loaded(single(), &people(100));
+        cluster.nodes[0].admin_ok(&["access", "set", &file(&cluster.nodes[0], "rules", &rules)]);
+        cluster
+    });
+    let mut clients = clusters.each_ref().map(|cluster| login(&cluster.nodes[0], "u99"));
+    // The nodes take turns quickly, because the speed of a machine can change within a second.
+    let mut ratios = [(); 5].map(|()| {
+        let mut times = [Duration::ZERO; 2];
         for _ in 0..scaled(40, 2000) {
-            let ids: Vec<i32> = searches.iter().map(|search| client.send_search(search).unwrap()).collect();
-            ids.into_iter().for_each(|id| assert_eq!(client.receive_found(id).unwrap().entries.len(), 1));
+            for (client, time) in clients.iter_mut().zip(&mut times) {
+                let began = Instant::now();
+                let ids: Vec<i32> = searches.iter().map(|search| client.send_search(search).unwrap()).collect();
+                ids.into_iter().for_each(|id| assert_eq!(client.receive_found(id).unwrap().entries.len(), 1));
+                *time += began.elapsed();
+            }
         }
-        began.elapsed().as_secs_f64()
-    };
-    let mut ratios = [(); 5].map(|()| time(&rules[0]) / time(&rules[1]));
+        times[0].div_duration_f64(times[1])
+    });
     ratios.sort_by(f64::total_cmp);
     println!("300 more rules leave {:.2} of the rate ({ratios:.2?})", ratios[2]);
     // Evaluating every rule leaves a tenth. Other tests run beside the small version.
