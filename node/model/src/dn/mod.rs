@@ -1,17 +1,19 @@
 //! Distinguished names.
 //!
 //! This file defines [`Dn`] and its parts. `parse` and `print` convert from and to strings
-//! (RFC 4514), and `key` defines the normalised form. Normalising needs the schema, so it is
-//! implemented in [`crate::matching`].
+//! (RFC 4514), `plain` is a shortcut for most of them, and `key` defines the normalised form.
+//! Normalising needs the schema, so it is implemented in [`crate::matching`].
 
 mod key;
 mod parse;
+mod plain;
 mod print;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use key::put_varint;
 pub use key::{NormDn, NormRdn};
+pub(crate) use plain::plain_rdns;
 
 use crate::error::DnError;
 

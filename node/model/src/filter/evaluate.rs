@@ -175,7 +175,7 @@ fn matches(assertion: &Assertion, value: &[u8], schema: &Schema, scratch: &mut V
             Dn::parse(own).and_then(|own| own.normalize(schema)).is_ok_and(|own| relation.holds(&own, dn))
         }
         Assertion::Certificate(id) => id.matches(value),
-        Assertion::Equality { rule, key } => rule.normalize_into(value, schema, scratch).is_ok() && scratch == key,
+        Assertion::Equality { rule, key } => rule.has_key(value, key, schema, scratch),
         Assertion::ObjectClass { class } => {
             schema.object_class_id(value).is_some_and(|own| schema.is_subclass(own, *class))
         }
@@ -187,8 +187,8 @@ fn matches(assertion: &Assertion, value: &[u8], schema: &Schema, scratch: &mut V
         Assertion::LessOrEqual { rule, key } => rule.ordering_key(value, schema).is_ok_and(|own| own <= *key),
         Assertion::Less { rule, key } => rule.ordering_key(value, schema).is_ok_and(|own| own < *key),
         Assertion::Approx { rule, words, key } => {
-            let equal = rule.normalize_into(value, schema, scratch).is_ok() && scratch == key;
-            equal || !words.is_empty() && sounds_like(&rule.approx_key(value), words)
+            rule.has_key(value, key, schema, scratch)
+                || !words.is_empty() && sounds_like(&rule.approx_key(value), words)
         }
         Assertion::Rule { rule, value: asserted } => {
             rule.extensible_match(value, asserted, schema).is_ok_and(|matches| matches)

@@ -3,7 +3,7 @@
 //! Values and DNs are mutually recursive: a DN contains values, and a value can be a DN.
 
 use super::MatchingRule;
-use crate::dn::{Ava, Dn, NormDn, NormRdn, Rdn, put_varint};
+use crate::dn::{Dn, NormDn, NormRdn, Rdn, plain_rdns, put_varint};
 use crate::error::{DnError, InvalidValue};
 use crate::oid::{is_descr, is_numeric_oid};
 use crate::prep::{self, Fold};
@@ -39,6 +39,20 @@ impl MatchingRule {
     /// Appends the result of [`Self::normalize`] to `out`. May leave a partial key on error.
     pub fn normalize_into(self, value: &[u8], schema: &Schema, out: &mut Vec<u8>) -> Result<(), InvalidValue> {
         value_key(self, value, schema, out)
+    }
+
+    /// Returns whether a stored value has `key`. An invalid value has none. Overwrites `scratch`.
+    pub(crate) fn has_key(self, value: &[u8], key: &[u8], schema: &Schema, scratch: &mut Vec<u8>) -> bool {
+        scratch.clear();
+        // Members differ in their first RDN, which ends the key unless a bit string follows.
+        if matches!(self, MatchingRule::DistinguishedNameMatch | MatchingRule::UniqueMemberMatch) {
+            let leaf = plain_rdns(value).next().flatten().filter(|_| !value.ends_with(b"'B"));
+            if plain_rdn_key(leaf, schema, scratch) && !key.ends_with(scratch) {
+                return false;
+            }
+            scratch.clear();
+        }
+        self.normalize_into(value, schema, scratch).is_ok() && scratch == key
     }
 
     /// Returns the key of an assertion value, for comparison with keys from [`Self::normalize`].
@@ -85,13 +99,13 @@ impl Rdn {
         let mut key = spare.map_or_else(|| Vec::with_capacity(24), NormRdn::into_bytes);
         key.clear();
         if let [ava] = self.avas.as_slice() {
-            ava.normalize_into(schema, &mut key)?;
+            ava_key(&ava.attribute, &ava.value, schema, &mut key)?;
         } else {
             // Sort by attribute ID, which is the same for all names of a type.
             let mut parts = Vec::with_capacity(self.avas.len());
             for ava in &self.avas {
                 let mut part = Vec::new();
-                let id = ava.normalize_into(schema, &mut part)?;
+                let id = ava_key(&ava.attribute, &ava.value, schema, &mut part)?;
                 parts.push((id, part));
             }
             parts.sort_unstable();
@@ -108,49 +122,64 @@ impl Rdn {
     }
 }
 
-impl Ava {
-    /// Appends the attribute ID, the length of the normalised value, and that value.
-    fn normalize_into(&self, schema: &Schema, key: &mut Vec<u8>) -> Result<AttrId, DnError> {
-        let Some(attribute) = schema.attribute(&self.attribute) else {
-            return Err(DnError::UnknownType(self.attribute.clone()));
-        };
-        let Some(rule) = attribute.equality else {
-            return Err(DnError::NoEqualityRule(attribute.name().to_owned()));
-        };
-        put_varint(key, attribute.id.0 as usize);
-        // The length is not known yet. Reserve one byte, which is enough for nearly every value.
-        let length_at = key.len();
-        key.push(0);
-        let refused = |source| DnError::Value { attribute: self.attribute.clone(), source };
-        attribute.syntax.validate(&self.value).map_err(refused)?;
-        self.limit_nesting(rule, schema, MAX_DN_NESTING)?;
-        rule.normalize_into(&self.value, schema, key).map_err(refused)?;
-        match key.len() - length_at - 1 {
-            short @ 0..=0x7f => key[length_at] = short as u8,
-            long => {
-                let mut length = Vec::with_capacity(4);
-                put_varint(&mut length, long);
-                key.splice(length_at..=length_at, length);
-            }
+/// Appends the attribute ID, the length of the normalised value, and that value.
+fn ava_key(name: &str, value: &[u8], schema: &Schema, key: &mut Vec<u8>) -> Result<AttrId, DnError> {
+    let Some(attribute) = schema.attribute(name) else {
+        return Err(DnError::UnknownType(name.to_owned()));
+    };
+    let Some(rule) = attribute.equality else {
+        return Err(DnError::NoEqualityRule(attribute.name().to_owned()));
+    };
+    put_varint(key, attribute.id.0 as usize);
+    // The length is not known yet. Reserve one byte, which is enough for nearly every value.
+    let length_at = key.len();
+    key.push(0);
+    let refused = |source| DnError::Value { attribute: name.to_owned(), source };
+    attribute.syntax.validate(value).map_err(refused)?;
+    limit_nesting(value, rule, schema, MAX_DN_NESTING)?;
+    rule.normalize_into(value, schema, key).map_err(refused)?;
+    match key.len() - length_at - 1 {
+        short @ 0..=0x7f => key[length_at] = short as u8,
+        long => {
+            let mut length = Vec::with_capacity(4);
+            put_varint(&mut length, long);
+            key.splice(length_at..=length_at, length);
         }
-        Ok(attribute.id)
     }
+    Ok(attribute.id)
+}
 
-    /// Fails if the value holds DNs more than `levels` deep, as in `owner=owner=cn=a`.
-    fn limit_nesting(&self, rule: MatchingRule, schema: &Schema, levels: usize) -> Result<(), DnError> {
-        let inner = match rule {
-            MatchingRule::DistinguishedNameMatch => Dn::parse(&self.value).ok(),
-            MatchingRule::UniqueMemberMatch => name_and_uid(&self.value).ok().map(|(dn, _)| dn),
-            _ => return Ok(()),
-        };
-        let levels = levels.checked_sub(1).ok_or(DnError::TooLarge { limit: MAX_DN_NESTING, unit: "nested DNs" })?;
-        for ava in inner.iter().flat_map(Dn::rdns).flat_map(Rdn::avas) {
-            if let Some(rule) = schema.attribute(&ava.attribute).and_then(|attribute| attribute.equality) {
-                ava.limit_nesting(rule, schema, levels)?;
-            }
+/// Fails if `value` holds DNs more than `levels` deep, as in `owner=owner=cn=a`.
+fn limit_nesting(value: &[u8], rule: MatchingRule, schema: &Schema, levels: usize) -> Result<(), DnError> {
+    let inner = match rule {
+        MatchingRule::DistinguishedNameMatch => Dn::parse(value).ok(),
+        MatchingRule::UniqueMemberMatch => name_and_uid(value).ok().map(|(dn, _)| dn),
+        _ => return Ok(()),
+    };
+    let levels = levels.checked_sub(1).ok_or(DnError::TooLarge { limit: MAX_DN_NESTING, unit: "nested DNs" })?;
+    for ava in inner.iter().flat_map(Dn::rdns).flat_map(Rdn::avas) {
+        if let Some(rule) = schema.attribute(&ava.attribute).and_then(|attribute| attribute.equality) {
+            limit_nesting(&ava.value, rule, schema, levels)?;
         }
-        Ok(())
     }
+    Ok(())
+}
+
+/// Appends the key of a DN whose RDNs are all plain and valid. Otherwise returns false, and leaves
+/// `out` as it was.
+fn plain_dn_key(text: &[u8], schema: &Schema, out: &mut Vec<u8>) -> bool {
+    let start = out.len();
+    let is_done = plain_rdns(text).rev().all(|rdn| plain_rdn_key(rdn, schema, out));
+    if !is_done {
+        out.truncate(start);
+    }
+    is_done
+}
+
+fn plain_rdn_key(rdn: Option<(&str, &[u8])>, schema: &Schema, out: &mut Vec<u8>) -> bool {
+    let is_done = rdn.is_some_and(|(name, value)| ava_key(name, value, schema, out).is_ok());
+    out.push(0);
+    is_done
 }
 
 /// Appends the key of a stored value.
@@ -253,6 +282,7 @@ pub(super) fn assertion_key(
             Ok(())
         }
         R::ObjectIdentifierMatch | R::ObjectIdentifierFirstComponentMatch => oid_key(rule, value, schema, out),
+        R::DistinguishedNameMatch | R::UniqueMemberMatch if plain_dn_key(value, schema, out) => Ok(()),
         R::DistinguishedNameMatch => {
             let dn = Dn::parse(value).and_then(|dn| dn.normalize(schema));
             dn_key(rule, dn, out)

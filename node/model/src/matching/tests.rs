@@ -1,8 +1,10 @@
 use std::cmp::Ordering;
+use std::sync::LazyLock;
 
 use proptest::prelude::*;
 
 use super::*;
+use crate::dn::Dn;
 use crate::schema::Schema;
 
 fn key(rule: MatchingRule, value: &str) -> Vec<u8> {
@@ -270,6 +272,51 @@ fn the_table_is_in_the_order_of_the_variants() {
         assert_eq!(rule as usize, at);
         assert_eq!(MatchingRule::from_name_or_oid(rule.name()), Some(rule));
         assert_eq!(MatchingRule::from_name_or_oid(rule.oid()), Some(rule));
+    }
+}
+
+/// Generates DNs that are plain, or one step away from it.
+fn nearly_plain_dn() -> impl Strategy<Value = Vec<u8>> {
+    let rdn = "(cn|CN|uid|dc|c|uidNumber|owner|jpegPhoto|nosuch|)=(a|A|1|de|é|a  B|cn=a|a{130}|)";
+    let odd = prop_oneof![
+        prop::sample::select(&b" \t\0\"#+,;<=>\\'B"[..]).prop_map(|byte| vec![byte]),
+        any::<u8>().prop_map(|byte| vec![byte]),
+        Just(b"#'01'B".to_vec()),
+    ];
+    let insertion = proptest::option::of((any::<prop::sample::Index>(), odd));
+    (proptest::collection::vec(rdn, 0..4), insertion).prop_map(|(rdns, insertion)| {
+        let mut text = rdns.join(",").into_bytes();
+        if let Some((at, odd)) = insertion {
+            let at = at.index(text.len() + 1);
+            text.splice(at..at, odd);
+        }
+        text
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(3000))]
+
+    /// Keys are stored, and replicas must agree on them, so the shortcuts may change none.
+    #[test]
+    fn plain_dns_get_the_same_keys_as_from_the_parser(text in nearly_plain_dn(), other in nearly_plain_dn()) {
+        static SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::shipped);
+        for rule in [MatchingRule::DistinguishedNameMatch, MatchingRule::UniqueMemberMatch] {
+            let parse = |text: &[u8]| Dn::parse(rule.split_optional_uid(text).0);
+            let parsed_key = |text: &[u8]| {
+                let mut key = parse(text).ok()?.normalize(&SCHEMA).ok()?.key();
+                if let [b'#', bits @ ..] = rule.split_optional_uid(text).1 {
+                    key.extend([&[0], bits].concat());
+                }
+                Some(key)
+            };
+            let expected = parsed_key(&text);
+            prop_assert_eq!(rule.syntax().validate(&text).is_ok(), parse(&text).is_ok());
+            prop_assert_eq!(&rule.normalize(&text, &SCHEMA).ok(), &expected);
+            for key in [expected.clone(), parsed_key(&other)].into_iter().flatten() {
+                prop_assert_eq!(rule.has_key(&text, &key, &SCHEMA, &mut vec![1]), Some(&key) == expected.as_ref());
+            }
+        }
     }
 }
 

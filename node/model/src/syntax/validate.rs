@@ -2,7 +2,7 @@
 
 use super::Syntax;
 use super::time::{Instant, validate_utc_time};
-use crate::dn::Dn;
+use crate::dn::{Dn, plain_rdns};
 use crate::error::InvalidValue;
 use crate::oid::{is_descr, is_numeric_oid};
 
@@ -44,6 +44,7 @@ fn validate(syntax: Syntax, value: &[u8]) -> Result<(), InvalidValue> {
         S::Boolean => check(matches!(value, b"TRUE" | b"FALSE"), "it must be TRUE or FALSE"),
         S::BitString => check(is_bit_string(value), "it must look like '0101'B"),
         S::Oid => check(is_numeric_oid(value) || is_descr(value), "it must be a name or a dotted number"),
+        S::DistinguishedName | S::NameAndOptionalUid if plain_rdns(value).all(|rdn| rdn.is_some()) => Ok(()),
         S::DistinguishedName => Dn::parse(value).map(|_| ()).or_else(|_| check(false, "it is not a DN")),
         S::NameAndOptionalUid => name_and_uid(value).map(|_| ()),
         S::GeneralizedTime => Instant::parse(value).map(|_| ()),
