@@ -3,37 +3,36 @@
 //! Only the rules that match an entry are looked at, and only the conditions that they reach.
 
 use super::client::{Client, Lookup, Matched, Subject};
-use super::compiled::{AccessRules, Plain, Verdict};
+use super::compiled::{AccessRules, Verdict};
 use super::condition::WhoTest;
 use super::covered::Item;
 use super::dependence::Dependence;
 use super::identity::Identity;
+use super::learned::{Key, Learned, Part};
 use super::name::TestedName;
 use super::rights::Rights;
 use super::rule::Who;
-use super::table::{EVERYTHING, Table};
+use super::table::{EVERYTHING, Plain, Table};
+use super::targets::Zone;
 use crate::error::DirectoryError;
 use crate::groups::Visibility;
 use crate::tree::records::Records;
-use bindery_model::dn::NormDn;
+use bindery_model::dn::{NormDn, NormRdn};
 use bindery_model::entry::AttributeDescription;
 use bindery_model::filter::Tri;
 use bindery_model::schema::AttrId;
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, OnceCell};
 use std::ops::Deref;
 use std::rc::Rc;
 
-/// The maximum number of tables cached per request. Most requests need only a few.
-const CACHED_TABLES_MAX: usize = 64;
-
-/// Computes one client's rights on entries, and caches them for the duration of a request.
+/// Computes one client's rights on entries.
 pub(crate) struct Asker<'a, R> {
     rules: &'a AccessRules,
     client: Client<'a, R>,
-    /// The results of the conditions that read the store but do not depend on the entry.
-    known: RefCell<BTreeMap<usize, Option<bool>>>,
-    tables: RefCell<Vec<(Vec<Verdict>, Rc<Table>)>>,
+    /// See [`Asker::remembering`].
+    version: Option<u64>,
+    /// Simple rules never need it.
+    learned: OnceCell<Rc<Learned>>,
 }
 
 /// The client's rights on one entry.
@@ -56,7 +55,19 @@ impl Deref for Granted<'_> {
 impl<'a, R: Records> Asker<'a, R> {
     pub(crate) fn new(rules: &'a AccessRules, identity: &'a Identity, lookup: Lookup<'a, R>) -> Asker<'a, R> {
         let client = Client::new(identity, lookup, rules.by_text);
-        Asker { rules, client, known: RefCell::default(), tables: RefCell::default() }
+        Asker { rules, client, version: None, learned: OnceCell::new() }
+    }
+
+    /// Shares the results with the client's other requests. All askers that get the same `version`
+    /// must read the same records, and their rules must live as long as that version.
+    pub(crate) fn remembering(self, version: u64) -> Asker<'a, R> {
+        Asker { version: Some(version), ..self }
+    }
+
+    fn learned(&self) -> &Learned {
+        let (rules, identity, peer) = (std::ptr::from_ref(self.rules).addr(), self.identity(), self.client.lookup.peer);
+        let recall = |version| Learned::recall(Key { version, rules, identity, peer });
+        self.learned.get_or_init(|| self.version.map_or_else(Rc::default, recall))
     }
 
     pub(crate) fn identity(&self) -> &'a Identity {
@@ -84,39 +95,82 @@ impl<'a, R: Records> Asker<'a, R> {
 
     /// Returns the client's rights on an entry.
     pub(crate) fn on(&self, subject: &Subject<'_>) -> Result<Granted<'a>, DirectoryError> {
-        match self.fixed(subject.id, self.rules.plain()) {
-            Some(table) => Ok(table),
-            None => Ok(Granted::Made(self.made(self.verdicts(subject)?))),
-        }
+        self.on_subject_in(subject, self.only_zone())
     }
 
     /// Returns the client's rights on entry `id`, which must exist.
     pub(crate) fn on_id(&self, id: u64) -> Result<Granted<'a>, DirectoryError> {
-        match self.fixed(Some(id), self.rules.plain()) {
-            Some(table) => Ok(table),
-            None => self.client.with_stored(id, |subject| self.on(subject)),
-        }
+        self.on_id_in(id, self.only_zone())
     }
 
-    /// Works like [`Self::on_id`], but need not read an entry that no rule selects by its `name`.
+    /// Works like [`Self::on_id`], but reads the entry only if the rules for `name` may need it.
     pub(crate) fn on_named(&self, id: u64, name: &NormDn) -> Result<Granted<'a>, DirectoryError> {
-        let tables =
-            self.rules.general.as_ref().filter(|_| self.rules.by_name && self.rules.targets.ignore(name, false));
-        self.fixed(Some(id), tables).map_or_else(|| self.on_id(id), Ok)
+        self.on_id_in(id, if self.has_zones() { Some(self.rules.targets.zone(name)) } else { self.only_zone() })
     }
 
-    /// Works like [`Self::on`], but need not know the entry's DN if no rule selects children of
-    /// `parent`. That returns `None` for the root.
+    /// Works like [`Self::on`], but parses the entry's DN only for regular expressions, or if
+    /// `parent` or `rdn` returns `None`.
     pub(crate) fn on_child<'n>(
         &self,
         subject: &Subject<'_>,
         parent: impl FnOnce() -> Result<Option<&'n NormDn>, DirectoryError>,
+        rdn: impl FnOnce() -> Option<&'n NormRdn>,
     ) -> Result<Granted<'a>, DirectoryError> {
-        match self.fixed(subject.id, self.rules.general.as_ref()) {
-            Some(table) if !self.rules.by_name || *self.identity() == Identity::Admin => Ok(table),
-            Some(table) if parent()?.is_some_and(|parent| self.rules.targets.ignore(parent, true)) => Ok(table),
-            _ => self.on(subject),
+        if !self.has_zones() {
+            return self.on(subject);
         }
+        self.on_subject_in(subject, parent()?.and_then(|parent| self.rules.targets.zone_below(parent, rdn)))
+    }
+
+    /// Returns whether the client's rights on an entry depend on its zone.
+    fn has_zones(&self) -> bool {
+        self.rules.by_name && self.rules.targets.zones() > 0 && *self.identity() != Identity::Admin
+    }
+
+    /// Returns the zone of all entries, if no rule selects any by DN.
+    fn only_zone(&self) -> Option<Zone> {
+        (!self.rules.by_name).then_some(Zone::ELSEWHERE)
+    }
+
+    fn part(&self, id: Option<u64>, zone: Zone) -> Part {
+        (zone, matches!(self.identity(), Identity::User { id: own, .. } if id == Some(*own)))
+    }
+
+    /// Returns the rights on entry `id`, if they are known without a look at the entry.
+    #[inline]
+    fn known(&self, id: Option<u64>, zone: Option<Zone>) -> Option<Granted<'a>> {
+        self.fixed(id, self.rules.plain()).or_else(|| self.known_in(id, zone?))
+    }
+
+    fn known_in(&self, id: Option<u64>, zone: Zone) -> Option<Granted<'a>> {
+        let learned = || self.learned().table_of(self.part(id, zone)).map(Granted::Made);
+        self.fixed(id, self.rules.plain_in(zone)).or_else(learned)
+    }
+
+    #[inline]
+    fn on_id_in(&self, id: u64, zone: Option<Zone>) -> Result<Granted<'a>, DirectoryError> {
+        match self.known(Some(id), zone) {
+            Some(table) => Ok(table),
+            None => self.client.with_stored(id, |subject| self.evaluate(subject, zone)),
+        }
+    }
+
+    #[inline]
+    fn on_subject_in(&self, subject: &Subject<'_>, zone: Option<Zone>) -> Result<Granted<'a>, DirectoryError> {
+        self.known(subject.id, zone).map_or_else(|| self.evaluate(subject, zone), Ok)
+    }
+
+    /// Computes the rights on an entry. Keeps them for its `zone`, if that is known and no rule
+    /// has looked at the entry.
+    fn evaluate(&self, subject: &Subject<'_>, zone: Option<Zone>) -> Result<Granted<'a>, DirectoryError> {
+        let Some(zone) = zone else { return Ok(Granted::Made(self.made(self.verdicts(subject)?))) };
+        let numbers = self.rules.targets.rules_in(zone).into_iter();
+        let (verdicts, has_looked) = self.verdicts_of(numbers, subject, &TestedName::default())?;
+        let table = self.made(verdicts);
+        if !has_looked {
+            self.learned().set_table_of(self.part(subject.id, zone), &table);
+        }
+        Ok(Granted::Made(table))
     }
 
     /// Returns the text of the rule that decides access to `attribute` of entry `id`, or to the
@@ -132,41 +186,54 @@ impl<'a, R: Records> Asker<'a, R> {
     }
 
     fn made(&self, verdicts: Vec<Verdict>) -> Rc<Table> {
-        let mut tables = self.tables.borrow_mut();
-        // Search backwards, since the newest table is the most likely to match.
-        if let Some((_, table)) = tables.iter().rev().find(|(own, _)| *own == verdicts) {
-            return Rc::clone(table);
-        }
-        if tables.len() == CACHED_TABLES_MAX {
-            tables.clear();
-        }
-        let table = Rc::new(self.rules.table(&verdicts, || self.client.name().map(|name| name.norm.clone())));
-        tables.push((verdicts, Rc::clone(&table)));
-        table
+        let own_name = || self.client.name().map(|name| name.norm.clone());
+        self.learned().table(verdicts, |verdicts| self.rules.table(verdicts, own_name))
     }
 
     /// Evaluates the rules that match an entry.
     fn verdicts(&self, subject: &Subject<'_>) -> Result<Vec<Verdict>, DirectoryError> {
-        let schema = self.client.lookup.schema;
         // The DN is stored or about to be, so it is known to be valid.
         let name = if self.rules.by_name { self.tested(&(subject.dn)()?) } else { TestedName::default() };
         let numbers = self.rules.targets.matching(&name).into_iter();
         let numbers = numbers.filter(|number| self.rules.by_name || self.rules.rules[*number].name.is_none());
+        Ok(self.verdicts_of(numbers, subject, &name)?.0)
+    }
+
+    /// Evaluates the rules with these `numbers`, whose DN patterns match the entry. Also returns
+    /// whether any has used more of the entry than its [`Part`].
+    fn verdicts_of(
+        &self,
+        numbers: impl Iterator<Item = usize>,
+        subject: &Subject<'_>,
+        name: &TestedName,
+    ) -> Result<(Vec<Verdict>, bool), DirectoryError> {
+        let (schema, has_looked) = (self.client.lookup.schema, Cell::new(false));
+        let looks = |test: &WhoTest| match test {
+            // Without an id, the client's own entry is found by its DN.
+            WhoTest::Own => matches!(self.identity(), Identity::External { .. }),
+            other => other.is_of_entry(),
+        };
         self.client.with_groups(subject, |values| {
             let mut verdicts = Vec::new();
             for number in numbers {
                 let rule = &self.rules.rules[number];
-                if rule.filter.as_ref().is_some_and(|filter| filter.evaluate(schema, values) != Tri::True) {
-                    continue;
+                if let Some(filter) = &rule.filter {
+                    has_looked.set(true);
+                    if filter.evaluate(schema, values) != Tri::True {
+                        continue;
+                    }
                 }
-                let entry = Matched { subject, name: &name, pattern: rule.name.as_ref() };
-                let verdict = rule.verdict(number, |test| self.holds(test, Some(entry)))?;
+                let entry = Matched { subject, name, pattern: rule.name.as_ref() };
+                let verdict = rule.verdict(number, |test| {
+                    has_looked.set(has_looked.get() || looks(&self.rules.who[test]));
+                    self.holds(test, Some(entry))
+                })?;
                 verdicts.push(verdict);
                 if rule.ends_with(&verdict) {
                     break;
                 }
             }
-            Ok(verdicts)
+            Ok((verdicts, has_looked.get()))
         })?
     }
 
@@ -180,18 +247,14 @@ impl<'a, R: Records> Asker<'a, R> {
         if test.is_of_entry() || matches!(test, WhoTest::Anonymous | WhoTest::Users) {
             return self.client.meets(test, entry);
         }
-        if let Some(known) = self.known.borrow().get(&number) {
-            return Ok(*known);
-        }
-        let holds = self.client.meets(test, None)?;
-        self.known.borrow_mut().insert(number, holds);
-        Ok(holds)
+        self.learned().condition(number, || self.client.meets(test, None))
     }
 
     /// Returns the index of the first rule that matches the DN `name`, and has a clause whose
     /// conditions hold.
     pub(super) fn first_match(&self, name: &str) -> Result<Option<usize>, DirectoryError> {
-        for number in self.rules.targets.matching(&self.tested(name)) {
+        let is_named = self.rules.rules.iter().any(|rule| rule.name.is_some());
+        for number in self.rules.targets.matching(&if is_named { self.tested(name) } else { TestedName::default() }) {
             for step in &self.rules.rules[number].by {
                 let mut failures =
                     step.who.iter().map(|test| self.holds(*test, None)).filter(|own| !matches!(own, Ok(Some(true))));
@@ -218,11 +281,13 @@ impl<'a, R: Records> Asker<'a, R> {
             (Identity::Admin, _) => true,
             (Identity::Anonymous, Some(plain)) => search(&plain.anonymous),
             (Identity::User { .. }, Some(plain)) => search(&plain.other) && search(&plain.own),
-            (identity, _) => self.rules.may_search_everywhere(attribute, |number| match &self.rules.who[number] {
-                test if !test.is_possible(*identity != Identity::Anonymous) => Some(false),
-                test if test.is_of_entry() => None,
-                _ => self.holds(number, None).ok().flatten(),
-            }),
+            (identity, _) => {
+                self.rules.may_search_everywhere(identity, attribute, |number| match &self.rules.who[number] {
+                    test if !test.is_possible(*identity != Identity::Anonymous) => Some(false),
+                    test if test.is_of_entry() => None,
+                    _ => self.holds(number, None).ok().flatten(),
+                })
+            }
         }
     }
 

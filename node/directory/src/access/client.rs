@@ -37,7 +37,7 @@ pub(crate) type Subject<'s> = Member<'s>;
 #[derive(Clone, Copy)]
 pub(super) struct Matched<'s> {
     pub(super) subject: &'s Subject<'s>,
-    /// Empty unless some rule selects entries by their DNs.
+    /// May be empty, unless the pattern is a regular expression.
     pub(super) name: &'s TestedName,
     pub(super) pattern: Option<&'s NameTest>,
 }

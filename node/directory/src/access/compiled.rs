@@ -6,7 +6,7 @@ use super::name::NameTest;
 use super::parse::{ERRORS_MAX, ParseError, parse, rule_lines};
 use super::rights::{Grant, Rights};
 use super::rule::{Clause, Rule, Target, Then, Who};
-use super::table::{Detail, Effect, Outcome, Table};
+use super::table::{Detail, Effect, Outcome, Plain, Table};
 use super::targets::Targets;
 use super::value::ValueTest;
 use crate::groups::GroupRules;
@@ -14,19 +14,17 @@ use crate::tree::well_known::SUBSCHEMA_DN;
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::filter::{Filter, ResolvedFilter};
 use bindery_model::schema::{AttrId, Schema};
-use std::convert::Infallible;
-use std::sync::Arc;
-
-/// With more rules, proving that a filter needs no test costs more than the test.
-const PROVEN_RULES_MAX: usize = 16;
+use hashbrown::HashMap;
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, OnceLock};
 
 #[derive(Debug, Clone)]
 pub(super) struct Step {
     /// Indexes into [`AccessRules::who`]. All these conditions must hold.
     pub(super) who: Vec<usize>,
     /// The clause applies only to a value that is the client's DN.
-    own_value: bool,
-    grant: Grant,
+    pub(super) own_value: bool,
+    pub(super) grant: Grant,
     pub(super) then: Then,
 }
 
@@ -34,15 +32,15 @@ pub(super) struct Step {
 pub(super) struct Compiled {
     pub(super) name: Option<NameTest>,
     pub(super) filter: Option<ResolvedFilter>,
-    covered: Covered,
+    pub(super) covered: Covered,
     value: Option<Arc<ValueTest>>,
     /// The attributes that the clauses with [`Step::own_value`] can apply to, sorted by id.
-    own_valued: Vec<AttrId>,
+    pub(super) own_valued: Vec<AttrId>,
     pub(super) by: Vec<Step>,
     /// The rule as text, for explaining decisions.
     pub(super) text: String,
     /// Whether the rule targets only the root DSE or the subschema subentry.
-    of_server: bool,
+    pub(super) of_server: bool,
 }
 
 /// What a rule that matches an entry does for a client.
@@ -93,7 +91,7 @@ impl Compiled {
     }
 
     /// Returns the attributes whose rights depend on options or values because of this rule.
-    fn detailed(&self) -> impl Iterator<Item = AttrId> {
+    pub(super) fn detailed(&self) -> impl Iterator<Item = AttrId> {
         let by_value = self.value.iter().flat_map(|_| self.covered.mentioned());
         self.covered.with_options().chain(by_value).chain(self.own_valued.iter().copied())
     }
@@ -114,7 +112,7 @@ impl Compiled {
 }
 
 /// The access rules of one version of the directory.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct AccessRules {
     pub(super) rules: Vec<Compiled>,
     pub(super) who: Vec<WhoTest>,
@@ -126,26 +124,18 @@ pub struct AccessRules {
     /// Whether any condition is about the connection.
     pub(crate) by_peer: bool,
     /// The rights on the entries that no rule selects by DN, if they are that simple.
-    pub(super) general: Option<Plain>,
+    pub(super) general: Option<Arc<Plain>>,
+    /// The same for each zone of `targets`, computed on first use.
+    pub(super) zoned: Box<[OnceLock<Option<Arc<Plain>>>]>,
+    /// The number of zones that have asked for tables of their own.
+    pub(super) zones_asked: AtomicUsize,
+    /// By attribute id, whether all anonymous clients and all users may filter on it everywhere.
+    pub(super) searchable: Box<[OnceLock<[bool; 2]>]>,
     /// The rights on `entry` or `children` that a rule can grant, without and with a bind.
     pub(super) grantable: [Rights; 2],
 }
 
-/// Precomputed tables for rules that depend only on whether the client has bound, and on whether
-/// the entry is the client's own.
-#[derive(Debug, Clone)]
-pub(crate) struct Plain {
-    pub(crate) anonymous: Table,
-    pub(crate) other: Table,
-    pub(crate) own: Table,
-}
-
 impl AccessRules {
-    /// Returns the tables for all entries, if the rules are that simple.
-    pub(crate) fn plain(&self) -> Option<&Plain> {
-        self.general.as_ref().filter(|_| !self.by_name)
-    }
-
     /// Returns whether some rule sets the rights on `attribute` apart from those on others.
     pub(crate) fn mentions(&self, attribute: AttrId) -> bool {
         self.rules.iter().any(|rule| rule.covered.mentioned().any(|id| id == attribute))
@@ -188,9 +178,10 @@ impl AccessRules {
     /// Compiles rules against a schema. An attribute type or class that the schema lacks matches
     /// nothing until its definition is added.
     pub fn new(rules: &[Rule], schema: &Schema) -> AccessRules {
-        let mut who = Vec::new();
-        let compile = |rule| compile(rule, &mut who, schema, true).expect("a lenient reading refuses nothing");
+        let mut conditions = Conditions::default();
+        let compile = |rule| compile(rule, &mut conditions, schema, true).expect("a lenient reading refuses nothing");
         let rules: Vec<Compiled> = rules.iter().map(compile).collect();
+        let who = conditions.tests;
         let of_entries = || rules.iter().filter(|rule| !rule.of_server);
         let grantable = [false, true].map(|is_bound| {
             let rules = of_entries().filter(|rule| rule.covered.has(Item::Entry) || rule.covered.has(Item::Children));
@@ -198,19 +189,25 @@ impl AccessRules {
             let steps = steps.filter(|step| step.who.iter().all(|test| who[*test].is_possible(is_bound)));
             steps.fold(Rights::NONE, |rights, step| rights.with(step.grant.apply(Rights::NONE)))
         });
+        let targets = Targets::new(rules.iter().map(|rule| rule.name.as_ref()));
+        let last_id = schema.attributes().map(|attribute| attribute.id.0).max().unwrap_or(0);
         let mut made = AccessRules {
-            targets: Targets::new(rules.iter().map(|rule| rule.name.as_ref())),
             // Expanded patterns need no check here, since their rule's target is always a regex.
             by_text: rules.iter().any(|rule| matches!(rule.name, Some(NameTest::Regex(_))))
                 || who.iter().any(|test| matches!(test.bare(), WhoTest::Name(NameTest::Regex(_)))),
             by_name: of_entries().any(|rule| rule.name.is_some()),
             by_peer: who.iter().any(|test| matches!(test, WhoTest::Peer(_))),
             general: None,
+            zoned: (0..targets.zones()).map(|_| OnceLock::new()).collect(),
+            zones_asked: AtomicUsize::new(0),
+            searchable: (0..=last_id).map(|_| OnceLock::new()).collect(),
+            targets,
             grantable,
             rules,
             who,
         };
-        made.general = made.general_tables();
+        let general: Vec<usize> = (0..made.rules.len()).filter(|number| made.rules[*number].name.is_none()).collect();
+        made.general = made.plain_tables(&general).map(Arc::new);
         made
     }
 
@@ -220,7 +217,11 @@ impl AccessRules {
     /// Returns a message that lists the invalid rules.
     pub fn check(rules: &[Rule], schema: &Schema) -> Result<(), String> {
         let error_of = |rule: &Rule| {
-            Some(format!("{:.200}: {}", rule.to_string(), compile(rule, &mut Vec::new(), schema, false).err()?))
+            Some(format!(
+                "{:.200}: {}",
+                rule.to_string(),
+                compile(rule, &mut Conditions::default(), schema, false).err()?
+            ))
         };
         let errors: Vec<String> = rules.iter().filter_map(error_of).take(ERRORS_MAX).collect();
         if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
@@ -236,30 +237,6 @@ impl AccessRules {
         }
         errors.truncate(ERRORS_MAX);
         if errors.is_empty() { None } else { Some(errors.join("\n")) }
-    }
-
-    fn general_tables(&self) -> Option<Plain> {
-        let general = || self.rules.iter().enumerate().filter(|(_, rule)| rule.name.is_none());
-        let simple = |test: &usize| matches!(self.who[*test], WhoTest::Anonymous | WhoTest::Users | WhoTest::Own);
-        let is_simple = |rule: &Compiled| {
-            rule.filter.is_none() && rule.own_valued.is_empty() && rule.by.iter().flat_map(|step| &step.who).all(simple)
-        };
-        let table = |bound: bool, own: bool| {
-            let holds = |test: usize| {
-                Ok::<_, Infallible>(Some(match self.who[test] {
-                    WhoTest::Anonymous => !bound,
-                    WhoTest::Users => bound,
-                    _ => own,
-                }))
-            };
-            let verdicts: Vec<_> = general().flat_map(|(number, rule)| rule.verdict(number, holds)).collect();
-            self.table(&verdicts, || None)
-        };
-        general().all(|(_, rule)| is_simple(rule)).then(|| Plain {
-            anonymous: table(false, false),
-            other: table(true, false),
-            own: table(true, true),
-        })
     }
 
     /// Computes the rights on an entry from the verdicts of the rules that match it. `own_name`
@@ -301,45 +278,28 @@ impl AccessRules {
         }
         (Rights::NONE, None)
     }
+}
 
-    /// Returns whether the rules certainly grant search access to `attribute` in every entry.
-    /// `holds` evaluates a condition, or returns `None` if it depends on the entry.
-    pub(super) fn may_search_everywhere(&self, attribute: AttrId, holds: impl Fn(usize) -> Option<bool>) -> bool {
-        // A set that is too costly denies, even in a clause that grants.
-        if self.rules.len() > PROVEN_RULES_MAX
-            || self.rules.iter().flat_map(Compiled::detailed).any(|id| id == attribute)
-            || self.who.iter().any(|test| matches!(test, WhoTest::Set { .. }))
-        {
-            return false;
-        }
-        for rule in self.rules.iter().filter(|rule| !rule.of_server && rule.covered.has(Item::Attribute(attribute))) {
-            let mut sure = false;
-            for step in &rule.by {
-                // Every clause that could match the client must grant search access and stop.
-                if step.then != Then::Stop || !matches!(step.grant, Grant::Set(rights) if rights.has(Rights::SEARCH)) {
-                    if step.who.iter().any(|test| holds(*test) == Some(false)) {
-                        continue;
-                    }
-                    return false;
-                }
-                if !step.own_value && step.who.iter().all(|test| holds(*test) == Some(true)) {
-                    sure = true;
-                    break;
-                }
-            }
-            match (sure, rule.name.is_none() && rule.filter.is_none()) {
-                (true, true) => return true,
-                (true, false) => {}
-                (false, _) => return false,
-            }
-        }
-        false
+/// The conditions of all rules. Equal ones share a number, so that a request tests them once.
+#[derive(Default)]
+struct Conditions<'r> {
+    tests: Vec<WhoTest>,
+    /// The flag tells whether the rule has captures to expand.
+    numbers: HashMap<(&'r Who, bool), usize>,
+}
+
+impl<'r> Conditions<'r> {
+    fn number(&mut self, source: (&'r Who, bool), test: WhoTest) -> usize {
+        *self.numbers.entry(source).or_insert_with(|| {
+            self.tests.push(test);
+            self.tests.len() - 1
+        })
     }
 }
 
-/// Compiles one rule, and appends its conditions to `who`. A `lenient` reading turns the parts
-/// that do not fit the schema into ones that match nothing.
-fn compile(rule: &Rule, who: &mut Vec<WhoTest>, schema: &Schema, lenient: bool) -> Result<Compiled, String> {
+/// Compiles one rule, and adds its conditions to `who`. A `lenient` reading turns the parts that
+/// do not fit the schema into ones that match nothing.
+fn compile<'r>(rule: &'r Rule, who: &mut Conditions<'r>, schema: &Schema, lenient: bool) -> Result<Compiled, String> {
     let Target { dn, filter, attributes, value } = &rule.to;
     let name = match dn {
         None => None,
@@ -379,8 +339,7 @@ fn compile(rule: &Rule, who: &mut Vec<WhoTest>, schema: &Schema, lenient: bool) 
                 Ok(_) if *own_value && matches!(condition, Who::DnAttribute(_)) => continue,
                 test => test.unwrap_or(WhoTest::NOBODY),
             };
-            tests.push(who.len());
-            who.push(test);
+            tests.push(who.number((condition, has_matched), test));
         }
         by.push(Step { who: tests, own_value: *own_value, grant: *grant, then: *then });
     }

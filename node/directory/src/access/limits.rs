@@ -152,7 +152,7 @@ pub fn check_limits(text: &str, schema: &Schema) -> Result<String, String> {
     Ok(line)
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct LimitRules {
     selectors: AccessRules,
     overrides: Vec<Overrides>,
@@ -166,13 +166,14 @@ impl LimitRules {
     }
 
     /// Returns the limits of the first rule that matches a search by `identity` below `base`.
+    /// `version` identifies the records of `lookup`: see [`Asker::remembering`].
     pub(crate) fn find<R: Records>(
         &self,
         identity: &Identity,
-        lookup: Lookup<'_, R>,
+        (lookup, version): (Lookup<'_, R>, u64),
         base: &str,
     ) -> Result<Overrides, DirectoryError> {
-        let rule = Asker::new(&self.selectors, identity, lookup).first_match(base)?;
+        let rule = Asker::new(&self.selectors, identity, lookup).remembering(version).first_match(base)?;
         Ok(rule.map(|rule| self.overrides[rule]).unwrap_or_default())
     }
 }

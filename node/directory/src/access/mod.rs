@@ -5,7 +5,8 @@
 //! * `compiled` resolves the rules against a schema. It uses `name`, `covered` and `value` for the
 //!   part after `to`, and `condition`, `peer` and `set` for the part after `by`.
 //! * `asker` evaluates them for the `identity` of a request. `targets` finds the rules that match
-//!   an entry, `client` tests their conditions, and `table` holds the result.
+//!   an entry, `client` tests their conditions, and `table` holds the result. `shared` keeps the
+//!   results that hold for many clients, and `learned` those for one.
 //! * `require` has checks that operations share. `limits` reuses the matching for search limits,
 //!   `mapping` for the names of SASL clients, and `delegation` for proxied authorization.
 //!
@@ -21,6 +22,7 @@ mod covered;
 mod delegation;
 mod dependence;
 mod identity;
+mod learned;
 mod limits;
 mod mapping;
 mod name;
@@ -31,6 +33,7 @@ mod require;
 mod rights;
 mod rule;
 mod set;
+mod shared;
 mod table;
 mod targets;
 #[cfg(test)]

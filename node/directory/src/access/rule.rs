@@ -36,7 +36,7 @@ pub struct ValuePattern {
 }
 
 /// `KEY.STYLE=VALUE`, where the key is `peername`, `ssf` or the like.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct PeerCondition {
     /// In lower case, like `style`.
     pub key: String,
@@ -45,7 +45,7 @@ pub struct PeerCondition {
 }
 
 /// The way in which a pattern matches DNs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Style {
     /// The entry itself.
     Base,
@@ -97,7 +97,7 @@ pub(super) fn levels<T: std::str::FromStr>(style: &str) -> Option<T> {
 }
 
 /// A pattern that matches DNs.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Pattern {
     pub style: Style,
     /// A DN, or a regular expression.
@@ -118,7 +118,7 @@ pub struct Clause {
 }
 
 /// A condition on the client.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Who {
     /// The client has not bound.
     Anonymous,

@@ -121,6 +121,15 @@ pub struct Table {
     pub(super) own_name: Option<NormDn>,
 }
 
+/// The tables for rules that depend only on whether the client has bound, and on whether the entry
+/// is the client's own.
+#[derive(Debug, Clone)]
+pub(crate) struct Plain {
+    pub(crate) anonymous: Table,
+    pub(crate) other: Table,
+    pub(crate) own: Table,
+}
+
 /// The table of the administrator, who bypasses the rules.
 pub(crate) static EVERYTHING: Table = Table {
     entry: Rights::ALL,

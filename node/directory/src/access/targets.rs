@@ -1,9 +1,9 @@
 //! Finds the rules whose DN patterns match an entry, without looking at the others.
 
 use super::name::{NameTest, TestedName};
-use bindery_model::dn::NormDn;
+use bindery_model::dn::{NormDn, NormRdn};
+use hashbrown::HashMap;
 use regex::{Regex, RegexSet, RegexSetBuilder};
-use std::collections::BTreeMap;
 
 /// The numbers of the rules, arranged by their DN patterns.
 #[derive(Debug, Clone)]
@@ -19,6 +19,7 @@ pub(super) struct Targets {
 
 #[derive(Debug, Clone, Default)]
 struct Node {
+    parent: Option<usize>,
     /// The rules that match this entry, its children, and all its descendants.
     own: Vec<usize>,
     children: Vec<usize>,
@@ -26,7 +27,33 @@ struct Node {
     /// Whether some child has `own` rules.
     names_child: bool,
     /// The child nodes by their normalised RDNs.
-    below: BTreeMap<Vec<u8>, usize>,
+    below: HashMap<NormRdn, usize>,
+}
+
+/// A part of the directory whose entries all match the same rules, regular expressions aside.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Zone {
+    /// The nearest node at or above the entries.
+    node: usize,
+    distance: Distance,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Distance {
+    Own,
+    Child,
+    Deeper,
+}
+
+impl Zone {
+    /// The entries that are not near any DN that a rule names.
+    pub(super) const ELSEWHERE: Zone = Zone { node: 0, distance: Distance::Deeper };
+    const PER_NODE: usize = Distance::Deeper as usize + 1;
+
+    /// Returns a number below [`Targets::zones`].
+    pub(super) fn number(self) -> usize {
+        self.node * Zone::PER_NODE + self.distance as usize
+    }
 }
 
 impl Targets {
@@ -58,38 +85,69 @@ impl Targets {
 
     /// Returns the node for `name`. `is_matched` tells whether it will get a rule of its own.
     fn node(&mut self, name: &NormDn, is_matched: bool) -> &mut Node {
-        let (mut parent, mut at) = (None, 0);
+        let mut at = 0;
         for rdn in name.rdns().iter().rev() {
-            let next = self.nodes.len();
-            (parent, at) = (Some(at), *self.nodes[at].below.entry(rdn.as_bytes().to_vec()).or_insert(next));
+            let (parent, next) = (Some(at), self.nodes.len());
+            at = *self.nodes[at].below.entry(rdn.clone()).or_insert(next);
             if at == next {
-                self.nodes.push(Node::default());
+                self.nodes.push(Node { parent, ..Node::default() });
             }
         }
-        if let Some(parent) = parent {
+        if let Some(parent) = self.nodes[at].parent {
             self.nodes[parent].names_child |= is_matched;
         }
         &mut self.nodes[at]
     }
 
-    /// Passes the lists of rules that match `name` to `visit`, and returns its node if it has one.
-    fn walk(&self, name: &NormDn, mut visit: impl FnMut(&[usize])) -> Option<&Node> {
-        let mut node = &self.nodes[0];
+    /// Returns the number of zones. It is zero if a rule has a regular expression, which could
+    /// tell any two entries apart.
+    pub(super) fn zones(&self) -> usize {
+        if self.patterns.is_empty() { self.nodes.len() * Zone::PER_NODE } else { 0 }
+    }
+
+    pub(super) fn zone(&self, name: &NormDn) -> Zone {
+        let mut node = 0;
         for (below, rdn) in name.rdns().iter().enumerate().rev() {
-            visit(&node.descendants);
-            if below == 0 {
-                visit(&node.children);
+            match self.nodes[node].below.get(rdn) {
+                Some(child) => node = *child,
+                None => return Zone { node, distance: if below == 0 { Distance::Child } else { Distance::Deeper } },
             }
-            node = &self.nodes[*node.below.get(rdn.as_bytes())?];
         }
-        visit(&node.own);
-        Some(node)
+        Zone { node, distance: Distance::Own }
+    }
+
+    /// Returns a zone with the rules for a child of `parent`. Calls `rdn` only if the child's RDN
+    /// matters, and returns `None` if that does.
+    pub(super) fn zone_below<'r>(&self, parent: &NormDn, rdn: impl FnOnce() -> Option<&'r NormRdn>) -> Option<Zone> {
+        let Zone { node, distance } = self.zone(parent);
+        if distance != Distance::Own {
+            return Some(Zone { node, distance: Distance::Deeper });
+        }
+        let named = if self.nodes[node].names_child { self.nodes[node].below.get(rdn()?) } else { None };
+        Some(match named {
+            Some(child) => Zone { node: *child, distance: Distance::Own },
+            None => Zone { node, distance: Distance::Child },
+        })
+    }
+
+    /// Returns the rules that match the entries of `zone`, in their order.
+    pub(super) fn rules_in(&self, zone: Zone) -> Vec<usize> {
+        let mut rules = self.everywhere.clone();
+        let (mut at, mut distance) = (Some(zone.node), zone.distance);
+        while let Some(node) = at.map(|at| &self.nodes[at]) {
+            rules.extend(if distance == Distance::Own { &node.own } else { &node.descendants });
+            if distance == Distance::Child {
+                rules.extend(&node.children);
+            }
+            (at, distance) = (node.parent, if distance == Distance::Own { Distance::Child } else { Distance::Deeper });
+        }
+        rules.sort_unstable();
+        rules
     }
 
     /// Returns the rules that match `name`, in their order.
     pub(super) fn matching(&self, name: &TestedName) -> Vec<usize> {
-        let mut rules = self.everywhere.clone();
-        self.walk(&name.norm, |found| rules.extend(found));
+        let mut rules = self.rules_in(self.zone(&name.norm));
         match &self.together {
             Some(set) => rules.extend(set.matches(&name.text).iter().map(|at| self.patterns[at].0)),
             None => {
@@ -99,13 +157,40 @@ impl Targets {
         rules.sort_unstable();
         rules
     }
+}
 
-    /// Returns true if certainly no pattern matches `name`, and with `and_children`, none matches
-    /// a child of it either.
-    pub(super) fn ignore(&self, name: &NormDn, and_children: bool) -> bool {
-        let mut is_ignored = self.patterns.is_empty();
-        let node = self.walk(name, |found| is_ignored &= found.is_empty());
-        let is_leaf = |node: &Node| !node.names_child && node.children.is_empty() && node.descendants.is_empty();
-        is_ignored && (!and_children || node.is_none_or(is_leaf))
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::rule::Style;
+    use bindery_model::schema::Schema;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use std::sync::LazyLock;
+
+    static SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::shipped);
+
+    fn names(levels: std::ops::Range<usize>) -> impl Strategy<Value = String> {
+        vec(prop::sample::select(&["ou=a", "OU=A", "ou=b"]), levels).prop_map(|rdns| rdns.join(","))
+    }
+
+    proptest! {
+        #[test]
+        fn a_zone_has_the_rules_that_match_each_of_its_entries(
+            patterns in vec(proptest::option::weighted(0.9, (0..4_usize, names(0..4))), 0..12),
+            name in names(1..6),
+        ) {
+            let styles = [Style::Base, Style::OneLevel, Style::Subtree, Style::Children];
+            let compile = |(style, text): (usize, String)| NameTest::new(styles[style], &text, &SCHEMA).unwrap();
+            let tests: Vec<Option<NameTest>> = patterns.into_iter().map(|pattern| pattern.map(compile)).collect();
+            let targets = Targets::new(tests.iter().map(Option::as_ref));
+            let name = TestedName::new(&name, false, &SCHEMA);
+            let matches = |rule: &usize| tests[*rule].as_ref().is_none_or(|test| test.matches(&name));
+            let expected: Vec<usize> = (0..tests.len()).filter(matches).collect();
+            prop_assert_eq!(&targets.matching(&name), &expected);
+            let zone = targets.zone_below(&name.norm.parent().unwrap(), || name.norm.rdns().first()).unwrap();
+            prop_assert!(zone.number() < targets.zones());
+            prop_assert_eq!(targets.rules_in(zone), expected);
+        }
     }
 }

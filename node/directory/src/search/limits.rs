@@ -13,7 +13,7 @@ impl ReadView {
             Identity::User { .. } | Identity::External { .. } => self.config.settings.in_force().bound,
         };
         let overrides = match &self.config.limits {
-            Some(rules) => rules.find(identity, self.config.lookup(&self.store, &self.repairs), base)?,
+            Some(rules) => rules.find(identity, (self.config.lookup(&self.store, &self.repairs), self.serial), base)?,
             None => Overrides::default(),
         };
         Ok(overrides.or(defaults.entries, defaults.seconds))

@@ -24,6 +24,7 @@ use crate::index::idset::IdSet;
 use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
+use crate::tree::name::Rdns;
 use crate::tree::name_cache::Ancestry;
 use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
@@ -159,6 +160,8 @@ struct Buffers {
     entry: Vec<u8>,
     /// The DN of the current entry.
     dn: String,
+    /// Its RDN, if access rules name one of its siblings.
+    rdn: Rdns,
     /// Its sort key.
     key: Vec<u8>,
     picker: Picker,
@@ -352,7 +355,8 @@ impl Run<'_, '_> {
             let dn = || parent.dn_of_child(entry.rdn());
             let values = FullEntry::new(&self.view.store, &self.view.config.schema, id, entry);
             let subject = Subject { id: Some(id), dn: &dn, values: &values };
-            let rights = self.presenter.asker.on_child(&subject, || parent.norm())?;
+            let (asker, rdns, schema) = (self.presenter.asker, &mut self.buffers.rdn, self.view.schema());
+            let rights = asker.on_child(&subject, || parent.norm(), || rdns.normalize(entry.rdn(), schema))?;
             values.failure().map_or(Ok(rights), Err)?
         };
         if let Some(referrals) = self.referrals

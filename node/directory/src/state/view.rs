@@ -12,6 +12,10 @@ use crate::tree::name_cache::NameCache;
 use crate::tree::records::Published;
 use bindery_model::schema::{AttrId, Schema};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The number of versions that this process has created, in all its directories.
+static VERSIONS: AtomicU64 = AtomicU64::new(0);
 
 /// An immutable version of the directory, with the matching schema, settings and indexes. It is
 /// cheap to clone. While it is held, the store cannot reuse the disk blocks of this version.
@@ -25,6 +29,9 @@ pub struct ReadView {
 /// What all views of a version share. One reference count for all of it keeps the cores from
 /// contending for several.
 pub struct Content {
+    /// Tells this version from all others in the process. A log index cannot, since a repair may
+    /// replace the store at the same index.
+    pub(crate) serial: u64,
     pub(crate) store: Published,
     pub(crate) config: Arc<Configuration>,
     /// The cache of parent DNs, which all versions share.
@@ -55,6 +62,7 @@ impl std::ops::Deref for ReadView {
 impl ReadView {
     pub(crate) fn new(store: Published, config: Arc<Configuration>, names: Arc<NameCache>, state: &State) -> ReadView {
         let content = Content {
+            serial: VERSIONS.fetch_add(1, Ordering::Relaxed),
             store,
             config,
             names,
@@ -107,7 +115,7 @@ impl ReadView {
 
     /// Returns the access rules of this version as they apply to `identity`.
     pub(crate) fn asker<'a>(&'a self, identity: &'a Identity) -> Asker<'a, Published> {
-        self.config.asker(&self.store, &self.repairs, identity, self.peer.as_deref())
+        self.config.asker(&self.store, &self.repairs, identity, self.peer.as_deref()).remembering(self.serial)
     }
 
     /// Returns the groups as `asker` sees them, or `None` if `memberOf` is turned off.

@@ -2,11 +2,11 @@
 //! in OpenLDAP's `slapd.access(5)`.
 
 use super::{ADMIN, Node, kind};
-use crate::access::Identity;
+use crate::access::{Identity, Rights};
 use crate::change::op::configure;
 use crate::change::op::delete::{self, DeleteRequest};
 use crate::change::op::modify_dn::{self, ModifyDnRequest};
-use crate::command::{ChangeKind, ExistingMode, Operation, SetSetting};
+use crate::command::{ChangeKind, Command, ExistingMode, FeatureRaise, Operation, PROTOCOL_LEVEL, SetSetting};
 use crate::error::{OpError, OpErrorKind};
 use crate::search::alias::Deref;
 use crate::search::emit::SearchItem;
@@ -138,6 +138,73 @@ fn searches_match_and_return_only_what_the_rules_allow() {
         OpErrorKind::InsufficientAccess
     );
     assert_eq!(found(&node, &ADMIN, TOP, "(objectClass=*)").unwrap().len(), 8);
+}
+
+/// Searches use tables that they keep for parts of the tree, whereas an explanation evaluates the
+/// rules for the entry's whole DN. There are more such parts than can have tables.
+#[test]
+fn searches_agree_with_explanations_in_every_part_of_the_tree() {
+    let units: Vec<String> = (0..150).map(|number| format!("ou=unit{number},{PEOPLE}")).collect();
+    let styles = ["base", "one", "subtree", "children"];
+    let clauses = ["by self read", "by users search", "by anonymous read", "by dnattr=manager read", "by * read"];
+    let rule = |(number, unit)| format!("access to dn.{}={unit} {}\n", styles[number % 4], clauses[number % 5]);
+    let named: String = units.iter().enumerate().map(rule).collect();
+    let mut node = node(&format!(
+        "access to dn.base=commonName=BOB,{PEOPLE} by self read\n{named}\
+         access to dn.subtree={PEOPLE} by users read by * search\naccess to * by * read"
+    ));
+    let mut names = ["Ann", "Bob", "Cid"].map(dn).to_vec();
+    for unit in units {
+        names.extend([unit.clone(), format!("ou=child,{unit}"), format!("ou=deeper,ou=child,{unit}")]);
+    }
+    names[3..].iter().for_each(|name| drop(node.add_ou(name).unwrap()));
+    for who in [Identity::Anonymous, user(&node, "Ann"), user(&node, "Bob")] {
+        let may_read = |name: &&String| node.view().explain_access(&who, name, None).unwrap().rights.has(Rights::READ);
+        let expected: Vec<&str> = names.iter().filter(may_read).flat_map(|name| name.split(',').next()).collect();
+        let shown = found(&node, &who, TOP, "(|(cn=Ann)(cn=Bob)(cn=Cid)(ou=unit*)(ou=child)(ou=deeper))").unwrap();
+        assert_eq!(shown.iter().flat_map(|line| line.split(' ').next()).collect::<Vec<_>>(), expected);
+        assert!(!expected.is_empty() && expected.len() < names.len());
+    }
+}
+
+/// A thread remembers its results for each client. They must not reach another client, another
+/// version, or an entry that the rules tell apart.
+#[test]
+fn remembered_rights_apply_only_where_they_were_computed() {
+    let group = format!("cn=helpers,{GROUPS}");
+    let external = |name: &str| Identity::External { dn: dn(name), is_user: true };
+    for target in ["*".to_owned(), format!("dn.subtree={PEOPLE}"), "dn.regex=people".to_owned()] {
+        for (condition, readers) in [
+            ("self", [("Bob", "cn=Bob"), ("Eve", "cn=Eve")]),
+            ("realself", [("Bob", "cn=Bob"), ("Eve", "cn=Eve")]),
+            ("dnattr=manager", [("Bob", "cn=Cid"), ("Eve", "")]),
+            ("set=this/manager&user", [("Bob", "cn=Cid"), ("Eve", "")]),
+        ] {
+            let rule = format!("access to {target} by group={group} read by {condition} read by * search");
+            let mut node = node("access to * by * none");
+            for level in 2..=PROTOCOL_LEVEL {
+                node.run(Command::new(&ADMIN, Operation::FeatureRaise(FeatureRaise { level }))).unwrap();
+            }
+            set_rules(&mut node, &format!("{rule} access to * by * search")).unwrap();
+            let see = |node: &Node, who: &Identity| {
+                let lines = found(node, who, TOP, "(sn=One)").unwrap();
+                lines.iter().flat_map(|line| line.split(' ').next()).collect::<Vec<_>>().join(" ")
+            };
+            let (ann, everyone) = (user(&node, "Ann"), "cn=Ann cn=Bob cn=Cid cn=Eve");
+            for (name, expected) in readers.repeat(2) {
+                assert_eq!(see(&node, &ann), everyone, "{rule}");
+                assert_eq!(see(&node, &user(&node, name)), expected, "{rule}");
+                assert_eq!(see(&node, &external(name)), expected, "{rule}");
+            }
+            node.modify(&group, &[(ChangeKind::Replace, "member", &[&dn("Eve")])]).unwrap();
+            assert_ne!(see(&node, &ann), everyone, "{rule}");
+            assert_eq!(see(&node, &user(&node, "Eve")), everyone, "{rule}");
+        }
+    }
+    let node = node(&format!("access to filter=(cn=Bob) by * search access to * by group={group} read"));
+    for _ in 0..2 {
+        assert_eq!(found(&node, &user(&node, "Ann"), TOP, "(sn=One)").unwrap().len(), 3);
+    }
 }
 
 #[test]

@@ -131,6 +131,22 @@ impl Names {
     }
 }
 
+/// Normalises one RDN after another, in the same buffers.
+#[derive(Default)]
+pub(crate) struct Rdns {
+    parsed: Option<Rdn>,
+    norm: Option<NormRdn>,
+}
+
+impl Rdns {
+    /// Returns `None` if `text` is not one valid RDN.
+    pub(crate) fn normalize(&mut self, text: &str, schema: &Schema) -> Option<&NormRdn> {
+        let (rdn, _) = Rdn::parse_first(text, self.parsed.take()).ok().filter(|(_, parent)| parent.is_empty())?;
+        self.norm = self.parsed.insert(rdn).normalize_reusing(schema, self.norm.take()).ok();
+        self.norm.as_ref()
+    }
+}
+
 /// Converts the error for an invalid DN to a refusal.
 pub(crate) fn name_error(error: DnError) -> OpError {
     let kind = match error {
