@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -31,6 +32,11 @@ class People:
         for path, argument in [(self.ldif, str(count)), (self.indexes, "--indices")]:
             with path.open("w") as out:
                 subprocess.run([sys.executable, TOOLS / "peons.py", argument], stdout=out, check=True)
+
+    def dns(self) -> Iterator[str]:
+        """Yields the people's DNs. The nth has the uid `user.n` and the password `secretn`."""
+        with self.ldif.open() as lines:
+            yield from (line[4:-1] for line in lines if line.startswith("dn: uid="))
 
     def serve(self, port: int, *command: str | Path) -> subprocess.Popen[bytes]:
         """Runs `command`, and waits until the administrator can bind."""

@@ -30,6 +30,11 @@ def search(base: str, scope: int, condition: bytes, *names: str) -> bytes:
     return element(0x63, text(base), options, condition, element(0x30, *map(text, names)))
 
 
+def add_group(dn: str, members: list[str]) -> bytes:
+    listed = element(0x30, text("member"), element(0x31, *map(text, members)))
+    return element(0x68, text(dn), element(0x30, attribute("objectClass", "groupOfNames"), listed))
+
+
 def replace(dn: str, name: str, value: str) -> bytes:
     return element(0x66, text(dn), element(0x30, element(0x30, b"\x0a\x01\x02", attribute(name, value))))
 
