@@ -190,7 +190,6 @@ impl AccessRules {
             steps.fold(Rights::NONE, |rights, step| rights.with(step.grant.apply(Rights::NONE)))
         });
         let targets = Targets::new(rules.iter().map(|rule| rule.name.as_ref()));
-        let last_id = schema.attributes().map(|attribute| attribute.id.0).max().unwrap_or(0);
         let mut made = AccessRules {
             // Expanded patterns need no check here, since their rule's target is always a regex.
             by_text: rules.iter().any(|rule| matches!(rule.name, Some(NameTest::Regex(_))))
@@ -200,7 +199,7 @@ impl AccessRules {
             general: None,
             zoned: (0..targets.zones()).map(|_| OnceLock::new()).collect(),
             zones_asked: AtomicUsize::new(0),
-            searchable: (0..=last_id).map(|_| OnceLock::new()).collect(),
+            searchable: (0..=schema.max_attribute_id()).map(|_| OnceLock::new()).collect(),
             targets,
             grantable,
             rules,

@@ -15,8 +15,8 @@ use std::sync::atomic::Ordering;
 
 /// With more rules, proving for one client that a filter needs no test costs more than the test.
 const PROVEN_RULES_MAX: usize = 16;
-/// The zones that may have tables of their own, typically 1 KiB each. In further zones, each
-/// request computes its tables.
+/// The zones that may have tables of their own, typically 1 KiB each. In further zones, the
+/// tables are kept per client and version instead.
 const TABLED_ZONES_MAX: usize = 256;
 
 impl AccessRules {

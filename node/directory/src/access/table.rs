@@ -123,7 +123,7 @@ pub struct Table {
 
 /// The tables for rules that depend only on whether the client has bound, and on whether the entry
 /// is the client's own.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Plain {
     pub(crate) anonymous: Table,
     pub(crate) other: Table,

@@ -210,7 +210,7 @@ impl Schema {
     }
 
     /// Returns the highest attribute ID in use, or 0 for an empty schema.
-    pub(crate) fn max_attribute_id(&self) -> usize {
+    pub fn max_attribute_id(&self) -> usize {
         self.attributes.len()
     }
 
