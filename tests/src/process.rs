@@ -228,9 +228,13 @@ impl Node {
         String::from_utf8(output.stdout).expect("output is UTF-8")
     }
 
-    /// Returns the resident set size.
+    /// Returns the lowest resident set size within a second. A single sample could include the
+    /// 19 MiB of the hash with which a node checks its configured password after the start.
     pub fn resident_bytes(&self) -> u64 {
-        self.status_bytes("VmRSS:")
+        (0..10).fold(self.status_bytes("VmRSS:"), |lowest, _| {
+            std::thread::sleep(Duration::from_millis(100));
+            lowest.min(self.status_bytes("VmRSS:"))
+        })
     }
 
     /// Returns the peak resident set size, less the overhead of a debug build.
