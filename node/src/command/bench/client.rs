@@ -11,8 +11,10 @@ use tokio::net::TcpStream;
 
 /// The maximum size of a response.
 const MESSAGE_BYTES: usize = 16 << 20;
-/// The buffer space reserved for each read.
-const READ_BYTES: usize = 64 << 10;
+/// The buffer space for a read. It grows while reads fill it, so that a thousand connections with
+/// short answers share few pages of memory.
+const READ_BYTES_MIN: usize = 2 << 10;
+const READ_BYTES_MAX: usize = 64 << 10;
 /// A server at its connection limit may leave new connections waiting indefinitely.
 const BIND_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -87,9 +89,12 @@ impl Client {
             if any {
                 return Ok(());
             }
-            self.input.reserve(READ_BYTES);
+            self.input.reserve(READ_BYTES_MIN);
             if self.stream.read_buf(&mut self.input).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            if self.input.len() == self.input.capacity() {
+                self.input.reserve(self.input.len().min(READ_BYTES_MAX));
             }
         }
     }

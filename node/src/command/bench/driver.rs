@@ -1,11 +1,13 @@
 //! Drives the connections of one measurement and aggregates their results.
 
-use std::collections::HashMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bindery_wire::client::Response;
 use futures_util::future::try_join_all;
+use parking_lot::Mutex;
+use smallvec::SmallVec;
 use tokio::task::JoinSet;
 
 use super::client::{BenchError, Client};
@@ -18,6 +20,8 @@ use super::workload::{Workload, name_of};
 const NAMES_MAX: u32 = 20_000;
 /// The number of DN lookups in flight.
 const NAMES_BATCH: usize = 128;
+/// The responses that a connection collects before it locks the [`Outcome`].
+const COLLECTED_MAX: usize = 32;
 
 /// The results of a measurement.
 #[derive(Debug, Default)]
@@ -34,6 +38,32 @@ pub struct Outcome {
     pub latency: Histogram,
     /// The time from the first request to the last response.
     pub elapsed: Duration,
+}
+
+/// The results that one connection has not yet added to the [`Outcome`].
+///
+/// With a histogram for each of a thousand connections, the generator would measure its own cache
+/// misses.
+#[derive(Default)]
+struct Collected {
+    entries: u64,
+    latencies_us: SmallVec<[u32; COLLECTED_MAX]>,
+}
+
+impl Collected {
+    /// Counts a request that was answered after `latency`.
+    fn answered(&mut self, latency: Duration, total: &Mutex<Outcome>) {
+        self.latencies_us.push(u32::try_from(latency.as_micros()).unwrap_or(u32::MAX));
+        if self.latencies_us.len() == COLLECTED_MAX {
+            self.add_to(&mut total.lock());
+        }
+    }
+
+    fn add_to(&mut self, total: &mut Outcome) {
+        total.entries += std::mem::take(&mut self.entries);
+        total.done += self.latencies_us.len() as u64;
+        self.latencies_us.drain(..).for_each(|us| total.latency.record(us.into()));
+    }
 }
 
 /// Runs one measurement. Reuses the connections in `clients` and leaves all connections there
@@ -74,21 +104,16 @@ async fn prepare(plan: &Plan, clients: &mut Vec<Client>) -> Result<People, Bench
 async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: u32) -> Result<Outcome, BenchError> {
     let began = Instant::now();
     let end = began + plan.duration;
-    let mut tasks = JoinSet::new();
+    let (mut tasks, total) = (JoinSet::new(), Arc::<Mutex<Outcome>>::default());
+    let shared_plan = Arc::new(plan.clone());
     for (number, client) in (first..).zip(clients.drain(..)) {
-        let (plan, people) = (plan.clone(), people.clone());
-        tasks.spawn(async move { drive(&plan, &people, number, client, end).await });
+        let (plan, people, total) = (shared_plan.clone(), people.clone(), total.clone());
+        tasks.spawn(async move { drive(&plan, &people, number, client, &total, end).await });
     }
-    let mut total = Outcome::default();
     while let Some(task) = tasks.join_next().await {
-        let (one, client) = task.map_err(|error| BenchError::Data(error.to_string()))??;
-        clients.push(client);
-        total.done += one.done;
-        total.entries += one.entries;
-        total.refused += one.refused;
-        total.first_refusal = total.first_refusal.or(one.first_refusal);
-        total.latency.merge(&one.latency);
+        clients.push(task.map_err(|error| BenchError::Data(error.to_string()))??);
     }
+    let mut total = std::mem::take(&mut *total.lock());
     total.elapsed = began.elapsed();
     total.done /= u64::from(plan.kind.requests());
     Ok(total)
@@ -99,11 +124,13 @@ async fn drive(
     people: &[(u32, String)],
     number: u32,
     mut client: Client,
+    total: &Mutex<Outcome>,
     end: Instant,
-) -> Result<(Outcome, Client), BenchError> {
+) -> Result<Client, BenchError> {
     let mut workload = Workload::new(plan.kind, &plan.base, people, plan.people, number);
-    let mut outcome = Outcome::default();
-    let mut sent: HashMap<i32, Instant> = HashMap::new();
+    let mut collected = Collected::default();
+    // The oldest request comes first, and is usually the next to be answered.
+    let mut sent: VecDeque<(i32, Instant)> = VecDeque::with_capacity(plan.outstanding as usize);
     // The bind used message id 1.
     let mut next_id = 2;
     let mut wanted = plan.outstanding;
@@ -123,7 +150,7 @@ async fn drive(
         if now < end {
             for _ in 0..wanted {
                 workload.push(&mut client, next_id);
-                sent.insert(next_id, now);
+                sent.push_back((next_id, now));
                 next_id = if next_id == i32::MAX { 2 } else { next_id + 1 };
             }
             client.send().await?;
@@ -133,22 +160,23 @@ async fn drive(
                 client.send().await?;
                 client.receive(|_| ()).await?;
             }
-            return Ok((outcome, client));
+            collected.add_to(&mut total.lock());
+            return Ok(client);
         }
         wanted = 0;
         client
             .receive(|message| match message.response.result() {
-                None => outcome.entries += u64::from(matches!(message.response, Response::SearchEntry(_))),
+                None => collected.entries += u64::from(matches!(message.response, Response::SearchEntry(_))),
                 Some(result) => {
-                    wanted += 1;
-                    outcome.done += 1;
                     if result.code.0 != 0 {
-                        outcome.refused += 1;
-                        let diagnostic = String::from_utf8_lossy(result.diagnostic);
-                        outcome.first_refusal.get_or_insert_with(|| format!("{} {diagnostic}", result.code.0));
+                        let (mut total, diagnostic) = (total.lock(), String::from_utf8_lossy(result.diagnostic));
+                        total.refused += 1;
+                        total.first_refusal.get_or_insert_with(|| format!("{} {diagnostic}", result.code.0));
                     }
-                    if let Some(at) = sent.remove(&message.id) {
-                        outcome.latency.record(u64::try_from(at.elapsed().as_micros()).unwrap_or(u64::MAX));
+                    let position = sent.iter().position(|(id, _)| *id == message.id);
+                    if let Some((_, at)) = position.and_then(|position| sent.remove(position)) {
+                        wanted += 1;
+                        collected.answered(at.elapsed(), total);
                     }
                 }
             })

@@ -1,4 +1,4 @@
-//! A fixed-size, mergeable latency histogram with a resolution of about 3%.
+//! A fixed-size latency histogram with a resolution of about 3%.
 
 /// Buckets per power of two.
 const STEPS: u64 = 32;
@@ -39,11 +39,6 @@ impl Histogram {
     pub fn record(&mut self, us: u64) {
         self.counts[bucket(us)] += 1;
         self.max_us = self.max_us.max(us);
-    }
-
-    pub fn merge(&mut self, other: &Histogram) {
-        self.counts.iter_mut().zip(&other.counts).for_each(|(mine, theirs)| *mine += theirs);
-        self.max_us = self.max_us.max(other.max_us);
     }
 
     /// Returns the latency at quantile `q`, which is between 0 and 1.
