@@ -43,16 +43,18 @@ pub const PASS_THROUGH_TIMEOUT: Duration = Duration::from_secs(4);
 pub const VALUES_PER_REQUEST: usize = 400_000;
 
 /// The maximum number of LDAP connections. Each costs a task, a socket and its buffers
-/// ([`IDLE_BUFFER_BYTES`] when idle).
+/// ([`SHORT_BUFFER_BYTES`] when idle).
 pub const CONNECTIONS: usize = 65_536;
 /// At most this many connections may hold large buffers. The others are lean: see `ldap::slots`.
 pub const CONNECTIONS_BUDGETED: usize = 4096;
-/// The read buffer of an idle connection. Most requests that end a pause fit.
-pub const IDLE_BUFFER_BYTES: usize = 256;
-/// An active connection keeps this much of its last search and of its last bind, so that the next
-/// ones need not allocate. It is enough for a base, an equality filter and twenty attributes.
+/// The read buffer of a connection until a read fills it, and again after a pause. Most requests
+/// fit, and the buffers of many connections share a page of memory.
+pub const SHORT_BUFFER_BYTES: usize = 256;
+/// A thread keeps this much of its last search, and an active connection of its last bind, so that
+/// the next ones need not allocate. It is enough for a base, an equality filter and twenty
+/// attributes.
 pub const REUSED_BYTES: usize = 1 << 10;
-/// The read buffer of an active connection. It grows to fit a message and shrinks afterwards.
+/// The read buffer for longer input. It grows to fit a message and shrinks afterwards.
 pub const READ_BUFFER_BYTES: usize = 4 << 10;
 /// The largest message that is received without reserving memory first. The threshold for
 /// responses is [`SEARCH_SLICE_BYTES`]. See `ldap::large`.

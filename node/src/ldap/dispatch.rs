@@ -16,7 +16,6 @@ use super::connection::Connection;
 use super::controls::RequestControls;
 use super::long_search;
 use super::op;
-use super::op::search::RunningSearch;
 use super::op::update::Update;
 use super::respond::{self, Answer};
 use crate::limits;
@@ -39,8 +38,8 @@ pub enum Step {
     Disconnect,
 }
 
-/// Serves one complete message. A search reuses the memory of `last_search`.
-pub async fn serve(connection: &mut Connection, bytes: &[u8], last_search: &mut Option<Box<RunningSearch>>) -> Step {
+/// Serves one complete message.
+pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
     let mut decoded = RequestMessage::decode(bytes, &Limits::DEFAULT);
     if let Some(id) = long_search(connection, &decoded, bytes.len()) {
         decoded = match Box::pin(admit_long_search(connection, bytes)).await {
@@ -103,7 +102,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], last_search: &mut 
     // Box the futures of rare or slow operations. Otherwise the future of every read would be as
     // large as that of the largest write.
     let (tag, answer) = match &message.request {
-        Request::Search(request) => match op::search::start(connection, id, request, &controls, last_search).await {
+        Request::Search(request) => match op::search::start(connection, id, request, &controls).await {
             Ok(search) => return Step::Search(search),
             Err(answer) => (ResponseTag::SearchDone, answer),
         },

@@ -115,17 +115,18 @@ async fn accept_loop(clients: Spawner, server: Arc<Server>, listening: Listening
             let peer = transport.peer();
             let beginning = begin(&server, &listener, transport);
             let evicted = || Err(std::io::Error::other("evicted a stalled connection to admit another client"));
-            match server.idle.wait(false, limits::IDLE_ANONYMOUS, beginning).await.unwrap_or_else(evicted) {
-                Ok((transport, link)) => {
-                    Session::new(server, transport, link, slot.is_lean).run(stop).await;
-                    tracing::debug!(?peer, "connection closed");
-                }
+            let session = match server.idle.wait(false, limits::IDLE_ANONYMOUS, beginning).await.unwrap_or_else(evicted)
+            {
+                Ok((transport, link)) => Session::new(server, transport, link, slot.is_lean),
                 Err(error) => {
                     if let Some(times) = FAILURES.due() {
                         tracing::info!(?peer, times, "{listener}: {error}");
                     }
+                    return;
                 }
-            }
+            };
+            session.run(stop).await;
+            tracing::debug!(?peer, "connection closed");
             drop(slot);
         });
     }

@@ -1,5 +1,6 @@
 //! Search (RFC 4511 4.5), in slices.
 
+use std::cell::Cell;
 use std::mem::{replace, take};
 use std::time::{Duration, Instant};
 
@@ -46,15 +47,21 @@ pub struct RunningSearch {
     usability: Option<Box<Usability>>,
 }
 
-/// Validates a search request and determines its view and limits. Reuses the memory of `last`.
+thread_local! {
+    /// The memory of this thread's last search. That of the connection's last one would have left
+    /// the processor's cache while hundreds of other connections were served.
+    static SPARE: Cell<Option<Box<RunningSearch>>> = const { Cell::new(None) };
+}
+
+/// Validates a search request and determines its view and limits.
 pub async fn start(
     connection: &mut Connection,
     message_id: i32,
     request: &WireRequest<'_>,
     controls: &RequestControls,
-    last: &mut Option<Box<RunningSearch>>,
 ) -> Result<Started, Answer> {
     let view = connection.view(controls).await?;
+    let mut last = SPARE.take();
     let (mut base, filter, mut selection) = match last.as_mut().map(|last| &mut last.query) {
         Some(Query { base, filter, selection, .. }) => {
             let filter = convert::filter_reusing(&request.filter, replace(filter, Filter::And(Vec::new())));
@@ -137,7 +144,7 @@ pub async fn start(
         });
         let (copy_used, view) = (connection.copy_used(controls), Some(view));
         let search = RunningSearch { query, view, view_taken: now, copy_used, page, sorting, usability };
-        return Ok(Started::Search(match last.take() {
+        return Ok(Started::Search(match last {
             Some(mut place) => {
                 *place = search;
                 place
@@ -219,8 +226,8 @@ impl Sliced for RunningSearch {
 }
 
 impl RunningSearch {
-    /// Returns a finished search for the next one to reuse, unless it holds much memory.
-    pub fn into_spare(mut self: Box<Self>) -> Option<Box<RunningSearch>> {
+    /// Leaves a finished search for the next one to reuse, unless it holds much memory.
+    pub fn recycle(mut self: Box<Self>) {
         let Query { base, filter, selection, memo, matched_values, dereference, sorter, .. } = &mut self.query;
         let filter_bytes = match filter {
             Filter::Equality { description, value } => description.capacity() + value.capacity(),
@@ -234,7 +241,7 @@ impl RunningSearch {
         let bytes = base.capacity() + filter_bytes + names + selection.capacity() * size_of::<Vec<u8>>();
         (*memo, *matched_values, *dereference, *sorter) = Default::default();
         (self.view, self.page, self.sorting, self.usability) = Default::default();
-        (bytes <= limits::REUSED_BYTES).then_some(self)
+        SPARE.set((bytes <= limits::REUSED_BYTES).then_some(self));
     }
 
     fn run(&mut self, connection: &mut Connection, began: Instant) -> Result<SearchOutcome, OpError> {

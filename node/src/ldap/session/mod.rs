@@ -24,7 +24,7 @@ use super::large::{LargePermit, RECEIVED_COPIES};
 use super::link::Link;
 use super::op::follow::Follower;
 use super::op::query::{Slice, Sliced};
-use super::op::search::{RunningSearch, Started};
+use super::op::search::Started;
 use super::respond::{self, Answer};
 use super::server::Server;
 use crate::host::client_threads;
@@ -95,8 +95,6 @@ pub struct Session {
     /// When the followers last saw a change or checked the quorum.
     checked: Instant,
     buffers: &'static Buffers,
-    /// What the next search can reuse, while the client is active.
-    last_search: Option<Box<RunningSearch>>,
     /// Runs while the client is active, so that a request arms no timer of its own.
     tick: Option<Pin<Box<Sleep>>>,
     /// Input has arrived since the tick was set.
@@ -120,7 +118,6 @@ impl Session {
             followers: Vec::new(),
             checked: Instant::now(),
             buffers,
-            last_search: None,
             tick: None,
             is_active: false,
             reactor: None,
@@ -129,39 +126,42 @@ impl Session {
     }
 
     /// Serves the connection until either side ends it.
-    pub async fn run(mut self, stop: watch::Receiver<bool>) {
-        let mut stopped = std::pin::pin!(stop::stopped(stop));
-        loop {
-            match self.serve_received().await {
-                Ok(Next::Read) => {}
-                Ok(Next::Handshake) => match Box::pin(self.start_tls()).await {
-                    Some(session) => self = session,
-                    None => return,
-                },
-                Ok(Next::Close) => return self.close().await,
-                // Send nothing more. A failed write may have sent part of a message, and the
-                // client would read further bytes as its continuation.
-                Err(End::Closed | End::Stalled | End::Broken) => return,
-            }
-            let read = tokio::select! {
-                read = self.wait() => Some(read),
-                () = &mut stopped => None,
-            };
-            match read {
-                Some(Ok(())) => client_threads::keep_step().await,
-                Some(Err(End::Stalled)) if self.incoming.is_some() => {
-                    return self.connection.log_closing("a large request arrives too slowly");
+    #[expect(clippy::manual_async_fn, reason = "the future of an `async fn` would hold `self` twice")]
+    pub fn run(mut self, stop: watch::Receiver<bool>) -> impl Future<Output = ()> {
+        async move {
+            let mut stopped = std::pin::pin!(stop::stopped(stop));
+            loop {
+                match self.serve_received().await {
+                    Ok(Next::Read) => {}
+                    Ok(Next::Handshake) => match Box::pin(self.start_tls()).await {
+                        Some(session) => self = session,
+                        None => return,
+                    },
+                    Ok(Next::Close) => return self.close().await,
+                    // Send nothing more. A failed write may have sent part of a message, and the
+                    // client would read further bytes as its continuation.
+                    Err(End::Closed | End::Stalled | End::Broken) => return,
                 }
-                Some(Err(_)) => return,
-                // Send no Notice of Disconnection. libldap would report it as the response to the
-                // next request, and applications reconnect only after "server down".
-                None => return self.close().await,
+                let read = tokio::select! {
+                    read = self.wait() => Some(read),
+                    () = &mut stopped => None,
+                };
+                match read {
+                    Some(Ok(())) => client_threads::keep_step().await,
+                    Some(Err(End::Stalled)) if self.incoming.is_some() => {
+                        return self.connection.log_closing("a large request arrives too slowly");
+                    }
+                    Some(Err(_)) => return,
+                    // Send no Notice of Disconnection. libldap would report it as the response to
+                    // the next request, and applications reconnect only after "server down".
+                    None => return self.close().await,
+                }
             }
         }
     }
 
     /// Flushes the output and closes the connection.
-    async fn close(mut self) {
+    async fn close(&mut self) {
         if self.flush().await.is_ok() {
             // Sending `close_notify` blocks if the client has stopped reading.
             let _ = tokio::time::timeout(limits::TLS_CLOSE_TIMEOUT, self.stream.shutdown()).await;
@@ -238,7 +238,7 @@ impl Session {
             if !self.followers.is_empty() {
                 self.interrupt_followers(message);
             }
-            let step = dispatch::serve(&mut self.connection, message, &mut self.last_search).await;
+            let step = dispatch::serve(&mut self.connection, message).await;
             self.start = end;
             self.input = buffer;
             let permit = if length > self.buffers.free_bytes { self.forget_large_request() } else { None };
@@ -253,7 +253,7 @@ impl Session {
                 }
                 Step::Search(Started::Search(mut search)) => {
                     self.run_search(&mut *search).await?;
-                    self.last_search = search.into_spare();
+                    search.recycle();
                 }
                 Step::Search(Started::Follower(follower)) => Box::pin(self.follow(*follower)).await?,
                 Step::Unbind => return Err(End::Closed),
@@ -435,6 +435,10 @@ impl Session {
             Some(Ok(0)) => Err(End::Closed),
             Some(Ok(_)) => {
                 self.is_active = true;
+                // The socket probably holds more, and will do so again.
+                if self.input.len() == self.input.capacity() && self.input.len() < limits::READ_BUFFER_BYTES {
+                    self.input.reserve_exact(limits::READ_BUFFER_BYTES - self.input.len());
+                }
                 Ok(())
             }
             Some(Err(_)) => Err(End::Broken),
@@ -474,9 +478,9 @@ impl Session {
         }
         // The pause has moved the task to the pool.
         self.follow_task();
-        (self.connection.output, self.connection.last_bind, self.last_search) = Default::default();
+        (self.connection.output, self.connection.last_bind) = Default::default();
         if self.input.is_empty() {
-            self.input = Vec::with_capacity(limits::IDLE_BUFFER_BYTES);
+            self.input = Vec::with_capacity(limits::SHORT_BUFFER_BYTES);
         }
         None
     }
@@ -491,7 +495,9 @@ impl Session {
         let size = frame::message_size(&self.input, max).ok().flatten().unwrap_or(0);
         if size <= self.buffers.free_bytes {
             self.incoming = None;
-            if !self.buffers.has_share {
+            if self.input.is_empty() {
+                self.input.reserve_exact(limits::SHORT_BUFFER_BYTES);
+            } else if !self.buffers.has_share {
                 // The incomplete request is all that the buffer holds, and it fits.
                 self.input.reserve_exact(limits::READ_BUFFER_BYTES.saturating_sub(self.input.len()));
             } else if self.input.capacity() - self.input.len() < limits::READ_BUFFER_BYTES {
