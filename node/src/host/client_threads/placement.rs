@@ -5,6 +5,8 @@
 
 use std::time::{Duration, Instant};
 
+use crate::limits;
+
 /// A move costs about as much as two requests, so a short-lived connection should not move.
 const POINTS_MAX: u32 = 32;
 /// The points that a poll loses if it reads from the disk, which takes as long as ten requests.
@@ -15,7 +17,10 @@ pub const QUICK_POLL: Duration = Duration::from_millis(1);
 /// stall a reactor for at most 1 % of the time.
 const BAN_FACTOR: u32 = 100;
 /// A connection that pauses for longer gains nothing from a reactor, and must not count as load.
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// Under overload, the wait for its turn looks like a pause too.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
+// The tick of an idle session is the poll that moves it.
+const _: () = assert!(PAUSE_MAX.as_millis() < limits::ACTIVITY_TICK.as_millis());
 
 /// What a task did during one poll.
 #[derive(Debug, Clone, Copy)]

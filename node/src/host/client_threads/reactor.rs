@@ -15,6 +15,13 @@ use tokio::sync::oneshot;
 use crate::host::runtime;
 use crate::limits;
 
+/// A reactor serves at most this many ready connections in step, and leaves the others in the
+/// kernel's queue. With more, a session and its socket leave the processor's cache between steps.
+const GROUP_MAX: usize = 32;
+/// The polls after which a busy reactor takes the next group. A request needs three, and the group
+/// must be done by then, or the queue would grow until it holds every connection.
+const GROUP_POLLS: u32 = 4 * GROUP_MAX as u32;
+
 thread_local! {
     static CORE: Cell<Option<usize>> = const { Cell::new(None) };
 }
@@ -45,6 +52,8 @@ impl Reactor {
         let runtime = runtime::configure(Builder::new_current_thread(), "clients")
             // Another thread wakes a task after its write. By default, 30 polls could go first.
             .global_queue_interval(1)
+            .max_io_events_per_tick(GROUP_MAX)
+            .event_interval(GROUP_POLLS)
             // A thread that hashes a password must not inherit the reactor's single core.
             .on_thread_start(move || run_on(&allowed))
             .build()
@@ -113,5 +122,47 @@ impl Seat {
 impl Drop for Seat {
     fn drop(&mut self) {
         self.0.taken.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::os::unix::net::UnixStream;
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::host::client_threads::keep_step;
+
+    #[test]
+    fn a_crowd_of_ready_connections_is_served_in_small_groups() {
+        const CROWD: usize = 6 * GROUP_MAX;
+        let allowed = sched_getaffinity(None).unwrap();
+        let core = (0..CpuSet::MAX_CPU).find(|core| allowed.is_set(*core)).unwrap();
+        let mut reactor = Reactor::start(core, allowed).unwrap();
+        let (runtime, (sender, steps)) = (reactor.seats().runtime.clone(), mpsc::channel::<isize>());
+        let connect = |_| {
+            let ((client, served), sender) = (UnixStream::pair().unwrap(), sender.clone());
+            served.set_nonblocking(true).unwrap();
+            runtime.spawn(async move {
+                tokio::net::UnixStream::from_std(served).unwrap().readable().await.unwrap();
+                sender.send(1).unwrap();
+                keep_step().await;
+                keep_step().await;
+                sender.send(-1).unwrap();
+            });
+            client
+        };
+        let clients: Vec<_> = (0..CROWD).map(connect).collect();
+        // The reactor sends the requests itself, so it finds all of them at once.
+        runtime.spawn(async move { clients.iter().for_each(|mut client| client.write_all(b"x").unwrap()) });
+        let (mut begun, mut most) = (0, 0);
+        for _ in 0..2 * CROWD {
+            begun += steps.recv_timeout(Duration::from_secs(60)).unwrap();
+            most = most.max(begun.unsigned_abs());
+        }
+        reactor.stop();
+        assert!((GROUP_MAX / 2..=GROUP_MAX).contains(&most), "{most}");
     }
 }
