@@ -77,6 +77,9 @@ pub const HANDSHAKE: Duration = Duration::from_secs(10);
 pub const IDLE_ANONYMOUS: Duration = Duration::from_secs(15 * 60);
 /// A connection counts as idle after one or two of these intervals without input.
 pub const ACTIVITY_TICK: Duration = Duration::from_millis(250);
+/// The same on a reactor. Among thousands of busy connections, each sends only a few requests per
+/// second, and shorter ticks would wake it nearly as often as those.
+pub const REACTOR_ACTIVITY_TICK: Duration = Duration::from_secs(1);
 /// An anonymous connection that has been idle for this long may be evicted to admit another.
 pub const EVICTABLE_AFTER: Duration = Duration::from_secs(1);
 /// Like [`EVICTABLE_AFTER`], for a bound connection. Its client is expected to reconnect.

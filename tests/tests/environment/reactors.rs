@@ -76,7 +76,7 @@ fn every_kind_of_request_works_on_a_connection_that_moves() {
 
         // An idle connection returns to the pool, and takes its socket along.
         reach_reactor(node, &mut client);
-        std::thread::sleep(Duration::from_secs(1));
+        std::thread::sleep(Duration::from_millis(2500));
         assert_eq!(client.who_am_i().unwrap(), format!("dn:{ADMIN_DN}"));
     }
 }

@@ -17,10 +17,12 @@ pub const QUICK_POLL: Duration = Duration::from_millis(1);
 /// stall a reactor for at most 1 % of the time.
 const BAN_FACTOR: u32 = 100;
 /// A connection that pauses for longer gains nothing from a reactor, and must not count as load.
-/// Under overload, the wait for its turn looks like a pause too.
 const PAUSE_MAX: Duration = Duration::from_millis(200);
+/// The same for a connection on a reactor. Under overload, the wait for its turn looks like a
+/// pause, and the pool would serve it more slowly still.
+const REACTOR_PAUSE_MAX: Duration = Duration::from_millis(800);
 // The tick of an idle session is the poll that moves it.
-const _: () = assert!(PAUSE_MAX.as_millis() < limits::ACTIVITY_TICK.as_millis());
+const _: () = assert!(REACTOR_PAUSE_MAX.as_millis() < limits::REACTOR_ACTIVITY_TICK.as_millis());
 
 /// What a task did during one poll.
 #[derive(Debug, Clone, Copy)]
@@ -58,8 +60,9 @@ impl Placement {
         if busy > QUICK_POLL {
             self.banned_until = self.banned_until.max(ended + busy * BAN_FACTOR);
         }
+        let pause_max = if self.suits_reactor { REACTOR_PAUSE_MAX } else { PAUSE_MAX };
         self.points = match work {
-            _ if ended < self.banned_until || began - self.last_ended > PAUSE_MAX => 0,
+            _ if ended < self.banned_until || began - self.last_ended > pause_max => 0,
             Work::Long => 0,
             Work::Disk => self.points.saturating_sub(DISK_POINTS),
             Work::Memory => POINTS_MAX.min(self.points + 1),
@@ -82,6 +85,11 @@ mod tests {
             let began = placement.last_ended;
             placement.record(Cost { began, ended: began + busy, busy, work })
         })
+    }
+
+    fn poll_after(placement: &mut Placement, pause: Duration) -> bool {
+        let began = placement.last_ended + pause;
+        placement.record(Cost { began, ended: began + QUICK, busy: QUICK, work: Work::Memory })
     }
 
     fn on_reactor() -> Placement {
@@ -108,9 +116,16 @@ mod tests {
     #[test]
     fn long_work_and_pauses_leave_at_once() {
         assert!(!polls(&mut on_reactor(), 1, QUICK, Work::Long));
-        let mut placement = on_reactor();
-        let began = placement.last_ended + 2 * PAUSE_MAX;
-        assert!(!placement.record(Cost { began, ended: began, busy: QUICK, work: Work::Memory }));
+        assert!(!poll_after(&mut on_reactor(), limits::REACTOR_ACTIVITY_TICK));
+    }
+
+    #[test]
+    fn long_waits_for_a_turn_keep_a_reactor_but_earn_none() {
+        let (mut seated, mut new) = (on_reactor(), Placement::new(Instant::now()));
+        for _ in 0..2 * POINTS_MAX {
+            assert!(poll_after(&mut seated, 2 * PAUSE_MAX));
+            assert!(!poll_after(&mut new, 2 * PAUSE_MAX));
+        }
     }
 
     #[test]

@@ -471,12 +471,14 @@ impl Session {
                     () = tick => {}
                 }
             }
-            self.tick = std::mem::take(&mut self.is_active).then(|| Box::pin(sleep(limits::ACTIVITY_TICK)));
+            let interval = if self.reactor.is_some() { limits::REACTOR_ACTIVITY_TICK } else { limits::ACTIVITY_TICK };
+            self.tick = std::mem::take(&mut self.is_active).then(|| Box::pin(sleep(interval)));
             if self.tick.is_none() {
                 break;
             }
         }
-        // The pause has moved the task to the pool.
+        // After such a pause, any wait moves the task to the pool.
+        client_threads::keep_step().await;
         self.follow_task();
         (self.connection.output, self.connection.last_bind) = Default::default();
         if self.input.is_empty() {
