@@ -85,9 +85,8 @@ class People:
         subprocess.run([program, "load", "--data", self.data(port), self.ldif], check=True, capture_output=True)
         return port, process
 
-    def echo(self) -> int:
-        """Returns the port of a new echo server."""
+    def echo(self) -> tuple[int, subprocess.Popen[bytes]]:
+        """Returns the port and the process of a new echo server."""
         (port,), program = free_ports(1), self.folder / "echo"
         execute("cc", "-O2", "-pthread", "-o", program, TOOLS / "echo.c")
-        self.serve(port, program, str(port))
-        return port
+        return port, self.serve(port, program, str(port))
