@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
 from servers import ENVIRONMENT, Broken, Slapd, execute, free_ports
 
@@ -19,6 +21,14 @@ ADMIN, PASSWORD = f"cn=admin,{SUFFIX}", "secret"
 def tool(name: str, port: int) -> list[str]:
     """Returns the command line that runs one of ldap-utils as the administrator."""
     return [name, "-x", "-H", f"ldap://127.0.0.1:{port}", "-D", ADMIN, "-w", PASSWORD]
+
+
+def bench_outcomes(output: str) -> list[dict[str, Any]]:
+    """Parses the output of `bindery bench -o json`, which must report no refused request."""
+    outcomes = [json.loads(line) for line in output.splitlines()]
+    if any(own["refused"] for own in outcomes):
+        raise Broken(f"the server has refused requests: {output}")
+    return outcomes
 
 
 class People:

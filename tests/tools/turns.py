@@ -6,13 +6,13 @@ a second, so all of them meet the same conditions.
 
 from __future__ import annotations
 
-import json
 import signal
 import subprocess
 import time
 from contextlib import ExitStack
 from subprocess import PIPE
 
+from people_servers import bench_outcomes
 from servers import ENVIRONMENT, Broken
 
 # A side needs about a millisecond to refill the processor's caches, so turns should be long. But a
@@ -51,6 +51,6 @@ def send(number: signal.Signals, *processes: subprocess.Popen[bytes]) -> None:
 
 def rate_of(generator: subprocess.Popen[bytes]) -> float:
     output, errors = generator.communicate()
-    if generator.returncode or (outcome := json.loads(output))["refused"]:
+    if generator.returncode:
         raise Broken(f"{generator.args!r} has failed: {(output + errors).decode()}")
-    return float(outcome["rate_per_s"])
+    return float(bench_outcomes(output.decode())[0]["rate_per_s"])
