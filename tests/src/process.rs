@@ -228,12 +228,17 @@ impl Node {
         String::from_utf8(output.stdout).expect("output is UTF-8")
     }
 
-    /// Returns the lowest resident set size within a second. A single sample could include the
-    /// 19 MiB of the hash with which a node checks its configured password after the start.
+    /// Returns the resident set size.
     pub fn resident_bytes(&self) -> u64 {
-        (0..10).fold(self.status_bytes("VmRSS:"), |lowest, _| {
+        self.status_bytes("VmRSS:")
+    }
+
+    /// Returns the lowest resident set size within a second. Soon after a start, a single sample
+    /// could include the 19 MiB of the hash with which a node checks its configured password.
+    pub fn settled_resident_bytes(&self) -> u64 {
+        (0..10).fold(self.resident_bytes(), |lowest, _| {
             std::thread::sleep(Duration::from_millis(100));
-            lowest.min(self.status_bytes("VmRSS:"))
+            lowest.min(self.resident_bytes())
         })
     }
 

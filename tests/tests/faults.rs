@@ -256,8 +256,7 @@ fn repeated_kills_leak_no_resources() {
     let extra = "[raft]\nretain_log = \"4MiB\"\ncheckpoint_s = 2\n".to_owned();
     let mut cluster = ProcessCluster::start(ClusterOptions { extra, ..ClusterOptions::default() });
     let clients = Clients::start(&cluster, Work { adds: false, ..WORK });
-    // Measuring takes three more seconds.
-    let pause = Duration::from_secs(scaled(1, 17) as u64);
+    let pause = Duration::from_secs(scaled(4, 20) as u64);
     let rounds = scaled(9, 180);
     let mut uses = Vec::new();
     for round in 0..rounds {

@@ -100,7 +100,7 @@ fn garbage_closes_only_its_own_connection() {
     let cluster = one();
     let address = cluster.nodes[0].ldap;
     assert_alive(address);
-    let before = cluster.nodes[0].resident_bytes();
+    let before = cluster.nodes[0].settled_resident_bytes();
 
     // RFC 4511 5.1 and 4.1.1: a framing error causes a Notice of Disconnection.
     for bytes in [
@@ -150,7 +150,7 @@ fn garbage_closes_only_its_own_connection() {
         count += 1;
     }
     assert_alive(address);
-    let after = cluster.nodes[0].resident_bytes();
+    let after = cluster.nodes[0].settled_resident_bytes();
     println!("{count} random messages; resident {before} -> {after} bytes");
     assert!(after < before + GROWTH_BYTES, "memory grew from {before} to {after}");
 }
@@ -171,7 +171,7 @@ fn exchange_briefly(address: SocketAddr, bytes: &[u8]) -> (Vec<u8>, bool) {
 fn deep_and_wide_filters_are_answered_or_refused() {
     let cluster = one();
     let address = cluster.nodes[0].ldap;
-    let before = cluster.nodes[0].resident_bytes();
+    let before = cluster.nodes[0].settled_resident_bytes();
     let nested = |depth: usize| {
         let mut filter = tlv(0x87, b"objectClass");
         for _ in 0..depth {
@@ -208,7 +208,7 @@ fn deep_and_wide_filters_are_answered_or_refused() {
     let found = codes(&client.receive().expect("an answer"));
     assert!(matches!(found[..], [(0, 2)] | [(10, 2 | 11 | 53)]), "{found:?}");
     assert_alive(address);
-    let after = cluster.nodes[0].resident_bytes();
+    let after = cluster.nodes[0].settled_resident_bytes();
     assert!(after < before + 2 * GROWTH_BYTES, "memory grew from {before} to {after}");
 }
 

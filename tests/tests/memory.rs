@@ -21,7 +21,7 @@ fn resident_memory_stays_below_110_percent_of_the_limit() {
     let memory = format!("{MEMORY_MIB}MiB");
     let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, memory, ..Default::default() });
     let node = &cluster.nodes[0];
-    let idle = node.resident_bytes();
+    let idle = node.settled_resident_bytes();
     let (ldif, indices) = (cluster.path().join("people.ldif"), cluster.path().join("indices.conf"));
     peons::people(PEOPLE, &ldif);
     peons::indices(&indices);
@@ -72,7 +72,7 @@ fn slow_and_idle_clients_hold_little_memory() {
     let password = uid.replace("user.", "secret");
     let mut clients: Vec<Client> =
         (0..SLOW_CLIENTS).map(|_| Client::bound(node.ldap, &dn, &password).expect("a connection")).collect();
-    let connected = node.resident_bytes();
+    let connected = node.settled_resident_bytes();
     for client in &mut clients {
         client.search(&all.clone().size_limit(80)).expect("an answer");
     }

@@ -40,7 +40,7 @@ fn thousands_of_idle_connections_fit_and_slow_down_nobody() {
     cluster.wait_ready(Duration::from_secs(60));
     let node = &cluster.nodes[0];
     load(node, &people(200));
-    let before = node.resident_bytes();
+    let before = node.settled_resident_bytes();
     let mut clients: Vec<Client> = (0..count).map(|_| Client::bound(second, &dn("u0"), "secret").unwrap()).collect();
     std::thread::sleep(Duration::from_secs(2));
     let [among, alone] = median_logins([node, &empty.nodes[0]]);
