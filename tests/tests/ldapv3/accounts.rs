@@ -87,4 +87,12 @@ fn limits_apply_to_single_accounts_and_to_groups() {
     set(node, "limits.rules", &format!("limits dn.exact={} size=2 limits group={group} size=4", dn("u0")));
     let count = |uid| login(node, uid).search(&search(SUFFIX, "(uid=*)")).unwrap().entries.len();
     assert_eq!(["u0", "u1", "u2"].map(count), [2, 4, 9]);
+    // A thread remembers a client's groups, but only until the next write.
+    let mut client = login(node, "u2");
+    for (member, allowed) in [("u1", 9), ("u2", 4), ("u1", 9)] {
+        replace(&mut admin(node), &group, "member", &[&dn(member)]).unwrap().ok();
+        for _ in 0..50 {
+            assert_eq!(client.search(&search(SUFFIX, "(uid=*)")).unwrap().entries.len(), allowed);
+        }
+    }
 }

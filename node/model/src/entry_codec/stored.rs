@@ -40,7 +40,7 @@ pub struct Values<'a> {
 /// rules out.
 #[derive(Debug, Clone)]
 pub struct Rows<'a> {
-    rest: &'a [u8],
+    pub(super) rest: &'a [u8],
 }
 
 impl<'a> StoredEntry<'a> {

@@ -70,7 +70,48 @@ impl Templates {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
+    use super::super::varint::{put_counted, put_varint};
     use super::*;
+
+    proptest! {
+        #[test]
+        fn a_run_of_rows_yields_the_same_bytes_as_each_row_alone(
+            given in prop::collection::vec((0..200_u32, prop::bool::weighted(0.02), prop_oneof![
+                30 => 1..40_usize, 5 => 90..140_usize, 1 => Just(0)
+            ]), 0..120),
+            except in prop::collection::vec((0..200_u32).prop_map(AttrId), 0..4),
+        ) {
+            let names: Vec<_> = (0..198).map(|id| "n".repeat(1 + id % (NAME_BYTES_MAX + 1))).collect();
+            let templates = Templates::new((0..).map(AttrId).zip(names.iter().map(String::as_str)));
+            let mut stored = Vec::new();
+            for (id, has_options, bytes) in given {
+                put_varint(u64::from(id) << 1 | u64::from(has_options), &mut stored);
+                if has_options {
+                    put_counted(b";x", &mut stored);
+                }
+                put_counted(&Vec::from_iter((id as u8..=u8::MAX).cycle().take(bytes)), &mut stored);
+                if bytes == 0 {
+                    stored.extend([1, 99]);
+                }
+            }
+            let (mut rows, mut out, mut expected) = (Rows { rest: &stored }, vec![9], vec![9]);
+            for attribute in rows.clone() {
+                let name = names.get(attribute.id.0 as usize).filter(|name| name.len() <= NAME_BYTES_MAX);
+                match name.filter(|_| !except.contains(&attribute.id) && attribute.out_of_line.is_none()) {
+                    Some(name) => attribute.put_ber(name, &mut expected),
+                    None => {
+                        let other = templates.put_until(&mut rows, &except, &mut out);
+                        prop_assert_eq!(other.map(|own| (own.id, own.values)), Some((attribute.id, attribute.values)));
+                        prop_assert_eq!(&out, &expected);
+                    }
+                }
+            }
+            prop_assert!(templates.put_until(&mut rows, &except, &mut out).is_none());
+            prop_assert_eq!(out, expected);
+        }
+    }
 
     #[test]
     fn a_template_yields_the_same_bytes_as_the_name() {
