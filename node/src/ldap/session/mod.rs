@@ -418,12 +418,13 @@ impl Session {
 
     /// Waits for more input. The buffer grows to hold at most one message of the maximum size.
     async fn read_more(&mut self) -> Result<(), End> {
+        let was_full = !self.input.is_empty() && self.input.len() == self.input.capacity();
         self.forget_served();
         if self.input.is_empty() && self.input.capacity() > self.buffers.kept_input_bytes {
             self.input = Vec::new();
         }
         self.connection.forget_view();
-        let timeout = self.reserve_input().await?;
+        let timeout = self.reserve_input(was_full).await?;
         let read = match self.read_while_active().await {
             Some(read) => Some(read),
             None => {
@@ -435,10 +436,6 @@ impl Session {
             Some(Ok(0)) => Err(End::Closed),
             Some(Ok(_)) => {
                 self.is_active = true;
-                // The socket probably holds more, and will do so again.
-                if self.input.len() == self.input.capacity() && self.input.len() < limits::READ_BUFFER_BYTES {
-                    self.input.reserve_exact(limits::READ_BUFFER_BYTES - self.input.len());
-                }
                 Ok(())
             }
             Some(Err(_)) => Err(End::Broken),
@@ -490,14 +487,15 @@ impl Session {
 
 impl Session {
     /// Grows the input buffer and returns the timeout for the next read. For a large message,
-    /// waits for a permit and then allocates the full size.
-    async fn reserve_input(&mut self) -> Result<Duration, End> {
+    /// waits for a permit and then allocates the full size. If the buffer `was_full` after the last
+    /// read, the socket probably holds more.
+    async fn reserve_input(&mut self, was_full: bool) -> Result<Duration, End> {
         // Ignore framing errors here, because `serve_received` reports them.
         let max = self.connection.message_bytes_max();
         let size = frame::message_size(&self.input, max).ok().flatten().unwrap_or(0);
         if size <= self.buffers.free_bytes {
             self.incoming = None;
-            if self.input.is_empty() {
+            if self.input.is_empty() && !was_full {
                 self.input.reserve_exact(limits::SHORT_BUFFER_BYTES);
             } else if !self.buffers.has_share {
                 // The incomplete request is all that the buffer holds, and it fits.
