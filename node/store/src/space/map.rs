@@ -140,12 +140,21 @@ impl SpaceMap {
         }
     }
 
-    fn refresh(&mut self, chunk: usize) {
-        let words = self.chunk_words(chunk);
-        let mut orders = 0;
-        while orders < ORDERS && Self::run_in_chunk(words, orders as u8).is_some() {
-            orders += 1;
+    /// Returns the number of orders for which a chunk has a free aligned run. This runs twice for
+    /// every page that a batch copies, so each order builds on the one before.
+    fn orders_in_chunk(words: &[u64]) -> usize {
+        let mut free: [u64; WORDS_PER_CHUNK] = std::array::from_fn(|at| !words[at]);
+        for (order, starts) in STARTS.iter().enumerate() {
+            if free.iter().fold(0, |any, word| any | word) & starts == 0 {
+                return order;
+            }
+            free = free.map(|word| word & word.unbounded_shr(1 << order));
         }
+        (STARTS.len()..ORDERS).find(|order| Self::run_in_chunk(words, *order as u8).is_none()).unwrap_or(ORDERS)
+    }
+
+    fn refresh(&mut self, chunk: usize) {
+        let orders = Self::orders_in_chunk(self.chunk_words(chunk));
         for (order, set) in self.has_run.iter_mut().enumerate() {
             set.set(chunk, order < orders);
         }
