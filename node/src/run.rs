@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use bindery_ctl::tls::TlsError;
 use bindery_directory::{Directory, DirectoryError};
-use bindery_raft::{CaughtUpHook, Cluster, Options, StartError, SystemClock, SystemRandomness};
+use bindery_raft::{CaughtUpHook, Cluster, Errands, Options, StartError, SystemClock, SystemRandomness};
 use bindery_store::OsFiles;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
@@ -86,12 +86,12 @@ pub enum RunError {
 }
 
 /// Runs a node until SIGTERM or SIGINT. LDAP runs on `clients`, and everything else on
-/// the caller's runtime.
-pub async fn serve(config: Config, clients: &Spawner) -> Result<(), RunError> {
+/// the caller's runtime, to which `errands` belong.
+pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Result<(), RunError> {
     let started = SystemTime::now();
     let mut signalled = std::pin::pin!(stop_signal().map_err(RunError::Signals)?);
     let _lock = lock::data_directory(&config.data)?;
-    let raft = sealed_raft_options(&config)?;
+    let raft = Options { errands: Some(errands), ..sealed_raft_options(&config)? };
     clean_up(&config)?;
     let certificates = Certificates::open(&config)?;
     let pass_through = config.pass_through.clone().map(ldap::PassThrough::open).transpose()?;

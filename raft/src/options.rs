@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::blocking::BlockingCalls;
+use crate::errands::Errands;
 use crate::files::{LogFiles, OsFiles};
 
 /// Called with the reason when the node can no longer write its log, apply entries or checkpoint.
@@ -118,6 +119,8 @@ pub struct Options {
     pub log: LogKind,
     /// Where blocking calls run.
     pub blocking: BlockingCalls,
+    /// Where a sole voter syncs and applies small batches instead.
+    pub errands: Option<Errands>,
     /// The cache size of each open database of a [`LogKind::Sled`] log.
     pub sled_cache_bytes: u64,
     /// The size of the cache of recent decoded entries.
@@ -166,6 +169,7 @@ impl Default for Options {
             leader_lease: false,
             log: LogKind::Split,
             blocking: BlockingCalls::Threads,
+            errands: None,
             sled_cache_bytes: 4 << 20,
             tail_cache_bytes: 8 << 20,
             segment_bytes: 64 << 20,

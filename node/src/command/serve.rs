@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use clap::Args;
-use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::support::print_error;
 use crate::config;
 use crate::config::file::{RawConfig, RawSize};
 use crate::host::client_threads::ClientThreads;
-use crate::host::runtime;
+use crate::host::relay::Relay;
 use crate::observe::logging;
 use crate::run;
 
@@ -103,7 +102,7 @@ impl ServeArgs {
 
 /// Runs a node until it is told to stop.
 pub fn main(args: ServeArgs) -> u8 {
-    let (cluster, clients) = match (cluster_runtime(), ClientThreads::start()) {
+    let (cluster, clients) = match (Relay::start(), ClientThreads::start()) {
         (Ok(cluster), Ok(clients)) => (cluster, clients),
         (Err(error), _) | (_, Err(error)) => {
             print_error(&format!("cannot start: {error}"));
@@ -112,7 +111,7 @@ pub fn main(args: ServeArgs) -> u8 {
     };
     // A certificate renewal may send SIGHUP at any time, and by default that ends a process. The
     // handler stays installed. `tls::watch` acts on the signal later, and reports a failure.
-    let _hangup = cluster.block_on(async { signal(SignalKind::hangup()) });
+    let _hangup = cluster.handle().block_on(async { signal(SignalKind::hangup()) });
     let loaded = match args.load() {
         Ok(loaded) => loaded,
         Err(error) => {
@@ -127,7 +126,7 @@ pub fn main(args: ServeArgs) -> u8 {
     if args.stop_with_stdin {
         std::thread::spawn(stop_with_stdin);
     }
-    match cluster.block_on(run::serve(loaded.config, clients.spawner())) {
+    match cluster.handle().block_on(run::serve(loaded.config, clients.spawner(), cluster.errands())) {
         Ok(()) => EXIT_DONE,
         Err(error) => {
             print_error(&error.to_string());
@@ -135,19 +134,6 @@ pub fn main(args: ServeArgs) -> u8 {
         }
     }
 }
-
-/// Builds the runtime for everything but LDAP.
-fn cluster_runtime() -> std::io::Result<Runtime> {
-    runtime::configure(Builder::new_multi_thread(), "cluster").worker_threads(CLUSTER_THREADS).build()
-}
-
-/// The worker count for consensus, gRPC and background tasks. Slow work on this runtime must move
-/// to a blocking thread.
-///
-/// With one worker, a message passes from task to task without waking another thread. Compared
-/// with sharing the [`ClientThreads`], three nodes on 2 cores handle 7 to 17% more writes per
-/// second for 1 to 64 clients, and heartbeats never wait for a search.
-const CLUSTER_THREADS: usize = 1;
 
 /// Returns the environment variables. Those that are not UTF-8 cannot be settings and are skipped.
 fn utf8_variables() -> impl Iterator<Item = (String, String)> {

@@ -4,8 +4,8 @@
 //!   `units` parses and formats sizes.
 //! * Files: `disk` measures space, `lock` locks the data directory, `work_folder` holds temporary
 //!   files, `descriptors` raises the limit on open files, and `secrets` checks who can read keys.
-//! * Processor: `client_threads` serves connections, `background` runs low-priority threads,
-//!   `runtime` configures the runtimes, and `process` reports resource usage.
+//! * Processor: `client_threads` serves connections, `relay` runs consensus, `background` runs
+//!   low-priority threads, `runtime` configures the runtimes, and `process` reports resource usage.
 //! * The log: `repeats` limits the rate of a line.
 
 pub mod background;
@@ -16,6 +16,7 @@ pub mod lock;
 pub mod memory;
 pub mod memory_limit;
 pub mod process;
+pub mod relay;
 pub mod repeats;
 pub mod runtime;
 pub mod secrets;

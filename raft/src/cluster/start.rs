@@ -15,6 +15,7 @@ use crate::core::apply::ApplyState;
 use crate::core::state_machine::{Raft, StateMachine};
 use crate::data_dir::identity::{IdentityStore, Membership};
 use crate::data_dir::log::{open_log, reconcile_log};
+use crate::errands::Shortcut;
 use crate::error::StartError;
 use crate::freshness::Freshness;
 use crate::machine::Machine;
@@ -166,6 +167,10 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         blocking.run(move || open_log(&inner.options, &mut inner.identity.lock(), member)).await?
     };
     reconcile_log(&inner.options, &log, &*inner.machine, member.node_id).await?;
+    let weak = Arc::downgrade(inner);
+    let is_sole = move || weak.upgrade().is_some_and(|inner| inner.tenure.get().is_some_and(|own| own.is_sole()));
+    let shortcut = Shortcut::new(inner.options.errands.clone(), is_sole);
+    let log = log.with_shortcut(shortcut.clone());
     let apply = Arc::new(ApplyState::new(inner.machine.clone(), blocking.clone()));
     let addresses = Addresses::new(inner.options.peers.clone());
     let freshness = Arc::new(Freshness::new(inner.identity.lock().is_new()));
@@ -182,7 +187,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     };
     let config = Arc::new(config(&inner.options)?);
     let applier = Applier::start(apply.clone(), blocking.clone(), log.watch_durable(), inner.options.fatal.clone());
-    let state_machine = StateMachine { state: apply.clone(), applier };
+    let state_machine = StateMachine { state: apply.clone(), applier: applier.with_shortcut(shortcut) };
     let core = |e: &dyn std::fmt::Display| StartError::Core(e.to_string());
     let raft: Raft =
         runtime::scope(seed(&*inner.randomness), Raft::new(member.node_id, config, dialer, log.clone(), state_machine))

@@ -15,6 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use super::apply::{ApplyState, committed};
 use crate::blocking::BlockingCalls;
+use crate::errands::Shortcut;
 use crate::machine::MachineError;
 use crate::options::FatalHandler;
 use crate::types::{Reply, TC};
@@ -74,6 +75,16 @@ pub(crate) struct Applier {
     batches: mpsc::UnboundedSender<Batch>,
     /// Free queue capacity in bytes. Closed when the machine fails.
     capacity: Arc<Semaphore>,
+    state: Arc<ApplyState>,
+    durable_log: watch::Receiver<Option<u64>>,
+    fatal: FatalHandler,
+    shortcut: Shortcut,
+}
+
+/// Lets no further entry into the queue.
+fn fail(capacity: &Semaphore, fatal: &FatalHandler, error: &MachineError) {
+    capacity.close();
+    (fatal.0)(&format!("a log entry could not be applied: {error}"));
 }
 
 fn ended() -> io::Error {
@@ -91,18 +102,27 @@ impl Applier {
     ) -> Applier {
         let (batches, waiting) = mpsc::unbounded_channel();
         let capacity = Arc::new(Semaphore::new(MAX_WAITING_BYTES as usize));
-        let closing = capacity.clone();
-        tokio::spawn(async move {
-            if let Err(error) = serve(state, blocking, Durable { waiting, durable_log, left_over: None }).await {
-                closing.close();
-                (fatal.0)(&format!("a log entry could not be applied: {error}"));
-            }
-        });
-        Applier { batches, capacity }
+        let durable = Durable { waiting, durable_log: durable_log.clone(), left_over: None };
+        let (served, closing, report) = (serve(state.clone(), blocking, durable), capacity.clone(), fatal.clone());
+        tokio::spawn(async move { served.await.unwrap_or_else(|error| fail(&closing, &report, &error)) });
+        Applier { batches, capacity, state, durable_log, fatal, shortcut: Shortcut::default() }
+    }
+
+    pub fn with_shortcut(self, shortcut: Shortcut) -> Applier {
+        Applier { shortcut, ..self }
     }
 
     /// Queues `batch` as soon as there is capacity, without waiting for it to be applied.
     pub async fn enqueue(&self, mut batch: Batch) -> io::Result<()> {
+        // An errand takes the whole capacity, so it neither overtakes a batch nor is overtaken.
+        if let Some(run) = self.shortcut.for_batch(batch.entries.len(), batch.bytes)
+            && *self.durable_log.borrow() >= batch.last_index()
+            && let Ok(whole) = self.capacity.clone().try_acquire_many_owned(MAX_WAITING_BYTES)
+        {
+            let (state, fatal) = (self.state.clone(), self.fatal.clone());
+            run(Box::new(move || state.apply(batch).unwrap_or_else(|error| fail(whole.semaphore(), &fatal, &error))));
+            return Ok(());
+        }
         let bytes = u32::try_from(batch.bytes).map_or(MAX_WAITING_BYTES, |bytes| bytes.min(MAX_WAITING_BYTES));
         batch.capacity = Some(self.capacity.clone().acquire_many_owned(bytes).await.map_err(|_| ended())?);
         self.batches.send(batch).map_err(|_| ended())
@@ -300,6 +320,27 @@ mod tests {
         assert_eq!((machine.content().commands, machine.batches()), (10, 4));
     }
 
+    #[tokio::test]
+    async fn errands_keep_the_order_of_the_log_and_wait_for_its_sync() {
+        let machine = MemoryMachine::sparse();
+        let (Fixture { applier, durable, .. }, (shortcut, errands)) = (start(machine.clone()), Shortcut::held());
+        let applier = applier.with_shortcut(shortcut);
+        applier.enqueue(batch(1, 10)).await.unwrap();
+        assert!(errands.try_recv().is_err(), "the entry is not durable");
+        durable.send_replace(Some(9));
+        applier.enqueue(batch(2, 10)).await.unwrap();
+        assert!(errands.try_recv().is_err(), "the first entry is still queued");
+        drop(applier.idle().await.unwrap());
+        applier.enqueue(batch(3, 10)).await.unwrap();
+        let mut next = std::pin::pin!(applier.enqueue(batch(4, 10)));
+        assert!(next.as_mut().now_or_never().is_none() && applier.idle().now_or_never().is_none());
+        errands.try_recv().unwrap()();
+        assert_eq!(machine.content().commands, 3);
+        next.await.unwrap();
+        drop(applier.idle().await.unwrap());
+        assert_eq!(machine.content().commands, 4);
+    }
+
     struct Broken;
 
     impl Machine for Broken {
@@ -334,12 +375,16 @@ mod tests {
 
     #[tokio::test]
     async fn an_apply_error_is_fatal() {
-        let Fixture { state, applier, durable, ended } = start(Broken);
-        durable.send_replace(Some(1));
-        applier.enqueue(batch(1, 10)).await.unwrap();
-        assert!(applier.idle().await.is_err());
-        assert!(applier.enqueue(batch(2, 10)).await.is_err());
-        assert_eq!(state.applied.applied(), None);
-        assert!(ended.lock().as_ref().is_some_and(|why| why.contains("the disk is gone")));
+        for is_errand in [false, true] {
+            let (Fixture { state, applier, durable, ended }, (shortcut, errands)) = (start(Broken), Shortcut::held());
+            let applier = if is_errand { applier.with_shortcut(shortcut) } else { applier };
+            durable.send_replace(Some(1));
+            applier.enqueue(batch(1, 10)).await.unwrap();
+            assert_eq!(errands.try_recv().map(|errand| errand()).is_ok(), is_errand);
+            assert!(applier.idle().await.is_err());
+            assert!(applier.enqueue(batch(2, 10)).await.is_err());
+            assert_eq!(state.applied.applied(), None);
+            assert!(ended.lock().as_ref().is_some_and(|why| why.contains("the disk is gone")));
+        }
     }
 }

@@ -11,6 +11,7 @@ use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 
 use super::{LogError, LogIdentity, LogStore, StoreOptions};
+use crate::errands::Shortcut;
 use crate::files::{LogFiles, OsFiles};
 use crate::options::{FatalHandler, LogKind};
 use crate::test_files::FaultyFiles;
@@ -94,6 +95,53 @@ async fn a_log_survives_reopening() {
             (31..=60).map(|i| entry(1, i, 100)).chain((61..90).map(|i| entry(2, i, 50))).collect();
         assert_eq!(all(&mut log).await, expected);
     }
+}
+
+#[tokio::test]
+async fn the_commit_index_is_stored_after_a_burst_without_another_round() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("log");
+    let mut log = open(&path, LogKind::Segmented, false).unwrap();
+    for index in 1..=50 {
+        log.save_committed(Some(make_log_id(1, 1, index - 1))).await.unwrap();
+        let first = if index == 1 { 0 } else { index };
+        assert!(append(&mut log, (first..=index).map(|index| entry(1, index, 10)).collect()).await);
+    }
+    let stored = || {
+        let copy = tempfile::tempdir().unwrap();
+        for file in std::fs::read_dir(&path).unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
+        }
+        open(copy.path(), LogKind::Segmented, true).unwrap().committed()
+    };
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+    while stored() != Some(make_log_id(1, 1, 49)) {
+        assert!(std::time::Instant::now() < deadline, "{:?}", stored());
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn errands_and_the_thread_append_in_order() {
+    let (dir, (shortcut, errands)) = (tempfile::tempdir().unwrap(), Shortcut::held());
+    let mut log = open(dir.path(), LogKind::Segmented, false).unwrap().with_shortcut(shortcut);
+    let mut acknowledgements = Vec::new();
+    for index in 0..3 {
+        let (sender, receiver) = TC::oneshot();
+        log.append([entry(1, index, 10)], IOFlushed::signal(sender)).await.unwrap();
+        acknowledgements.push(receiver);
+    }
+    tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    assert_eq!(log.durable_index(), None, "the thread waits for the errand");
+    errands.try_recv().unwrap()();
+    for acknowledged in acknowledgements {
+        acknowledged.await.unwrap().unwrap();
+    }
+    log.close().await.unwrap();
+    assert!(!append(&mut log, vec![entry(1, 3, 10)]).await);
+    assert!(errands.try_recv().is_err());
+    let mut reopened = open(dir.path(), LogKind::Segmented, true).unwrap();
+    assert_eq!(all(&mut reopened).await, [0, 1, 2].map(|index| entry(1, index, 10)));
 }
 
 #[tokio::test]

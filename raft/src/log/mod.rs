@@ -1,14 +1,15 @@
 //! The durable Raft log and vote. `raft/DESIGN.md` describes the formats and invariants.
 //!
-//! Start with `store`, the handle, which `storage` adapts to openraft. `writer` and `reader` do
-//! the I/O, and meet in `shared` and its `tail` cache. `backend` is the interface of the on-disk
-//! layouts in `segmented` and `sled`. `epoch` tells reads when leadership may have changed.
-//! `reconcile` repairs the log after the machine has replaced its state.
+//! Start with `store`, the handle, which `storage` adapts to openraft. `writer`, behind its
+//! `queue`, and `reader` do the I/O, and meet in `shared` and its `tail` cache. `backend` is the
+//! interface of the on-disk layouts in `segmented` and `sled`. `epoch` tells reads when leadership
+//! may have changed. `reconcile` repairs the log after the machine has replaced its state.
 
 pub(crate) mod backend;
 mod epoch;
 #[cfg(test)]
 mod log_test;
+mod queue;
 mod reader;
 mod reconcile;
 mod segmented;

@@ -3,7 +3,6 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, channel};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -12,12 +11,14 @@ use tokio::sync::{oneshot, watch};
 
 use super::backend::{LogError, LogIdentity, LogMeta, Opened, Record, SyncScope};
 use super::epoch::Epoch;
+use super::queue::Queue;
 use super::segmented::SegmentedLog;
 use super::shared::{Shared, State};
 use super::sled::{SledLog, SledMeta};
 use super::tail::Tail;
 use super::writer::{Job, Writer};
 use crate::codec::encode_entry;
+use crate::errands::Shortcut;
 use crate::files::LogFiles;
 use crate::options::{FatalHandler, LogKind};
 use crate::types::{Entry, LogId, Vote};
@@ -40,7 +41,7 @@ pub(crate) struct StoreOptions {
 }
 
 enum Mode {
-    Thread(Mutex<Sender<Job>>),
+    Thread(Queue),
     Inline(Mutex<Writer>),
 }
 
@@ -61,6 +62,7 @@ fn kind_of(files: &dyn LogFiles, path: &Path) -> Option<LogKind> {
 pub(crate) struct LogStore {
     shared: Arc<Shared>,
     mode: Arc<Mode>,
+    shortcut: Shortcut,
     inline: bool,
 }
 
@@ -118,23 +120,23 @@ impl LogStore {
         let mode = if options.inline {
             Mode::Inline(Mutex::new(writer))
         } else {
-            let (sender, receiver) = channel();
-            let held = shared.clone();
-            std::thread::Builder::new()
-                .name("raft-log".into())
-                .spawn(move || writer.run(&held, &receiver))
-                .map_err(|e| LogError::io(path, e))?;
-            Mode::Thread(Mutex::new(sender))
+            Mode::Thread(Queue::start(writer, shared.clone()).map_err(|e| LogError::io(path, e))?)
         };
-        Ok(LogStore { shared, mode: Arc::new(mode), inline: options.inline })
+        Ok(LogStore { shared, mode: Arc::new(mode), shortcut: Shortcut::default(), inline: options.inline })
+    }
+
+    pub fn with_shortcut(self, shortcut: Shortcut) -> LogStore {
+        LogStore { shortcut, ..self }
     }
 
     /// Hands a job to the writer.
     fn submit(&self, job: Job) -> io::Result<()> {
         match &*self.mode {
-            Mode::Thread(sender) => sender.lock().send(job).map_err(|_| io::Error::other("the log has been closed")),
+            Mode::Thread(queue) => queue.submit(job, &self.shortcut),
             Mode::Inline(writer) => {
-                writer.lock().process(&self.shared, vec![job]);
+                let mut writer = writer.lock();
+                writer.process(&self.shared, vec![job]);
+                writer.store_committed(&self.shared);
                 Ok(())
             }
         }
@@ -184,7 +186,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// Updates the commit index in memory. The writer stores it with its next round.
+    /// Updates the commit index in memory. The writer stores it soon after its next round.
     pub(super) fn store_committed(&self, committed: Option<LogId>) {
         self.shared.state.lock().committed = committed;
     }

@@ -1,9 +1,6 @@
-//! The log's single writer. Each round drains the queue, writes, syncs once and completes all
-//! jobs.
+//! The log's single writer. Each round writes its jobs, syncs once and completes them all.
 
 use std::io;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
-use std::time::Duration;
 
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
@@ -12,17 +9,20 @@ use super::backend::{LogMeta, Record, SyncScope};
 use super::shared::Shared;
 use crate::types::{LogId, TC, Vote};
 
-/// Limits a round, which bounds the latency of its first job.
-const MAX_ROUND_JOBS: usize = 4096;
-/// A round takes no more jobs once it has collected this many bytes.
-const MAX_ROUND_BYTES: usize = 32 << 20;
-
 pub(super) enum Job {
     Append { records: Vec<Record>, callback: IOFlushed<TC> },
     Vote { vote: Vote, done: oneshot::Sender<io::Result<()>> },
     Truncate { from: u64, done: oneshot::Sender<io::Result<()>> },
     Purge(LogId),
     Stop { done: oneshot::Sender<io::Result<()>> },
+}
+
+impl Job {
+    /// Returns the number and the size of the entries, if the job appends any.
+    pub fn appended(&self) -> Option<(usize, usize)> {
+        let Job::Append { records, .. } = self else { return None };
+        Some((records.len(), records.iter().map(|record| record.bytes.len()).sum()))
+    }
 }
 
 enum Waiting {
@@ -63,34 +63,6 @@ fn copy(error: &io::Error) -> io::Error {
 }
 
 impl Writer {
-    /// Runs until told to stop or the store is dropped.
-    pub fn run(mut self, shared: &Shared, jobs: &Receiver<Job>) {
-        loop {
-            // Dropping the store disconnects the channel, which ends the wait immediately.
-            let first = match jobs.recv_timeout(Duration::from_secs(3600)) {
-                Ok(job) => job,
-                Err(RecvTimeoutError::Timeout) => continue,
-                Err(RecvTimeoutError::Disconnected) => return,
-            };
-            let mut batch = vec![first];
-            let mut bytes = 0;
-            while batch.len() < MAX_ROUND_JOBS && bytes < MAX_ROUND_BYTES {
-                match jobs.try_recv() {
-                    Ok(job) => {
-                        if let Job::Append { records, .. } = &job {
-                            bytes += records.iter().map(|r| r.bytes.len()).sum::<usize>();
-                        }
-                        batch.push(job);
-                    }
-                    Err(TryRecvError::Empty | TryRecvError::Disconnected) => break,
-                }
-            }
-            if self.process(shared, batch) {
-                return;
-            }
-        }
-    }
-
     /// Runs the jobs in order, and returns whether the writer should stop.
     pub fn process(&mut self, shared: &Shared, jobs: Vec<Job>) -> bool {
         let mut round = Round::default();
@@ -158,19 +130,21 @@ impl Writer {
         for waiter in waiting {
             waiter.complete(result.as_ref().copied().map_err(copy));
         }
-        // `guard` reports failures, and no caller waits for this write.
-        let _ = self.guard(shared, |w| w.write_committed(shared));
     }
 
-    /// Writes the commit index without syncing, since it is only a lower bound. It piggybacks on
-    /// other rounds, because a job of its own would wake this thread once more per write.
-    fn write_committed(&mut self, shared: &Shared) -> io::Result<()> {
-        let committed = shared.committed();
-        if committed != self.meta.committed {
-            self.meta.committed = committed;
-            shared.backend.set_meta(&self.meta)?;
+    /// Returns whether [`Writer::store_committed`] has anything to write.
+    pub fn lags(&self, shared: &Shared) -> bool {
+        shared.committed() != self.meta.committed
+    }
+
+    /// Writes the commit index without syncing, since it is only a lower bound. This follows other
+    /// rounds, because a job of its own would wake the thread once more per write.
+    pub fn store_committed(&mut self, shared: &Shared) {
+        if self.lags(shared) {
+            self.meta.committed = shared.committed();
+            // `guard` reports failures, and no caller waits for this write.
+            let _ = self.guard(shared, |w| shared.backend.set_meta(&w.meta));
         }
-        Ok(())
     }
 
     fn write(&mut self, shared: &Shared, mut round: Round) -> io::Result<()> {

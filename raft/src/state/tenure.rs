@@ -69,6 +69,11 @@ impl Tenure {
         }
     }
 
+    /// Returns whether this node is confirmed as the only voter.
+    pub fn is_sole(&self) -> bool {
+        self.sole_in.load(Ordering::SeqCst) == self.epoch.get()
+    }
+
     /// Refuses all further reads, because the node has stopped or failed.
     pub fn end(&self) {
         self.ended.store(true, Ordering::SeqCst);
