@@ -5,7 +5,7 @@
 //! * Files: `disk` measures space, `lock` locks the data directory, `work_folder` holds temporary
 //!   files, `descriptors` raises the limit on open files, and `secrets` checks who can read keys.
 //! * Processor: `client_threads` serves connections, `relay` runs consensus, `background` runs
-//!   low-priority threads, `runtime` configures the runtimes, and `process` reports resource usage.
+//!   low-priority threads, `runtime` configures the runtimes, and `process` reports usage.
 //! * The log: `repeats` limits the rate of a line.
 
 pub mod background;

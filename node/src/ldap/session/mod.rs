@@ -487,8 +487,8 @@ impl Session {
 
 impl Session {
     /// Grows the input buffer and returns the timeout for the next read. For a large message,
-    /// waits for a permit and then allocates the full size. If the buffer `was_full` after the last
-    /// read, the socket probably holds more.
+    /// waits for a permit and then allocates the full size. If the buffer `was_full` after the
+    /// last read, the socket probably holds more.
     async fn reserve_input(&mut self, was_full: bool) -> Result<Duration, End> {
         // Ignore framing errors here, because `serve_received` reports them.
         let max = self.connection.message_bytes_max();
