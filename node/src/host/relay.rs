@@ -89,7 +89,7 @@ impl Shared {
             return Poll::Ready(None);
         }
         if state.is_on_errand {
-            // The other thread could not take over.
+            // No thread is left to take over from this one.
             state.waiting.drain(..).for_each(|errand| drop(tokio::task::spawn_blocking(|| run(errand))));
         }
         // Last in, first out: openraft asks for the next sync before it delivers what the last one
@@ -219,6 +219,10 @@ mod tests {
         for pause in [0, 4, 0, 4] {
             // On a busy machine, even a quick errand can last for a whole interval.
             assert!((0..1000).any(|_| errand_stays_on_the_thread(&relay)));
+            // That errand answers before it ends, and until then the next ones would go elsewhere.
+            while relay.shared.state.lock().is_on_errand {
+                std::thread::yield_now();
+            }
             std::thread::sleep(pause * WATCH_INTERVAL);
             let hanging = [hang(&relay), hang(&relay)];
             let (sender, slept) = mpsc::channel();
