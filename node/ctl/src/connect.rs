@@ -282,17 +282,18 @@ impl Connection {
             }
             let timeout = if deadline == Deadline::Connection { Duration::MAX } else { self.timeout };
             let answer = tokio::time::timeout(timeout, call(&mut self.client, request)).await;
-            let error = match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
+            let status = match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
                 Ok(reply) => return Ok(reply.into_inner()),
                 // The user has relied on the socket, and the address behind it wants a login. Only
                 // the socket's error says what is wrong.
                 Err(status) if status.code() == Code::Unauthenticated && self.dialer.credentials.0.is_none() => {
                     return Err(earlier.unwrap_or_else(|| describe(&status)));
                 }
-                Err(status) => describe(&status),
+                Err(status) => status,
             };
+            let error = describe(&status);
             if !matches!(error, CtlError::Unreachable(_)) || self.dialer.targets.is_empty() {
-                return Err(error);
+                return Err(error.naming_silent(&self.target, &status));
             }
             self.dialer.failures.push_str(&format!("\n  {}: {error}", self.target));
             earlier = Some(error);

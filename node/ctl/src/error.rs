@@ -91,6 +91,22 @@ impl CtlError {
             _ => CtlError::Refused(refusal(status)),
         }
     }
+
+    /// Names the node at `target` if `status`, which has caused this error, is its silence.
+    pub(crate) fn naming_silent(mut self, target: &str, status: &Status) -> CtlError {
+        if let CtlError::Unreachable(text) | CtlError::Unknown(text) = &mut self
+            && (timed_out(status) || broke_off(status))
+        {
+            text.push_str(&format!("\nthe command asked {target}; to ask another node, use --endpoint HOST:PORT"));
+        }
+        self
+    }
+}
+
+/// Returns whether `--timeout` has expired.
+fn timed_out(status: &Status) -> bool {
+    // The second is tonic's message for an expired deadline.
+    matches!((status.message(), status.code()), ("", Code::DeadlineExceeded) | ("Timeout expired", _))
 }
 
 /// Returns whether the connection closed without a reply. The node has died or expects TLS.
@@ -113,10 +129,8 @@ fn message(status: &Status) -> String {
              its gRPC port (grpc.listen, 17389 by default), not its LDAP or HTTP port".to_owned()
         }
         _ if broke_off(status) => "the connection went silent (see --timeout)".to_owned(),
-        ("", Code::DeadlineExceeded) => "the request timed out (see --timeout)".to_owned(),
+        _ if timed_out(status) => "the request timed out (see --timeout)".to_owned(),
         ("", code) => code.description().to_owned(),
-        // This is tonic's message for an expired deadline.
-        ("Timeout expired", _) => "the request timed out (see --timeout)".to_owned(),
         (text, _) => text.to_owned(),
     }
 }

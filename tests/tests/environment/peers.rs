@@ -94,7 +94,11 @@ fn a_command_without_a_deadline_notices_that_its_node_is_gone() {
     signal(node.pid(), Signal::STOP);
     let mut command = Command::new("timeout");
     command.arg("20").arg(&node.program).args(["verify", "--repair", "--timeout", "1", "--data"]).arg(node.data());
-    fails(&command.output().unwrap(), "outcome unknown: the connection went silent");
+    let output = command.output().unwrap();
+    fails(&output, "outcome unknown: the connection went silent");
+    let advice = "admin.sock; to ask another node, use --endpoint";
+    fails(&output, advice);
+    fails(&node.admin(&["status", "--timeout", "1"]), advice);
 }
 
 #[test]
