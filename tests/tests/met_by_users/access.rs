@@ -5,6 +5,7 @@ use std::process::Output;
 use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::process::{ADMIN_DN, Node, ProcessCluster, SUFFIX};
 use bindery_wire::oid::control::{PROXIED_AUTHORIZATION, PROXIED_AUTHORIZATION_V1};
+use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::support::*;
 
@@ -192,4 +193,38 @@ fn u133_rules_that_expose_hashes_are_refused_or_reported() {
     let health = node.admin(&["healthcheck"]);
     assert_eq!(health.status.code(), Some(2));
     has(&text(&health), "password hashes");
+}
+
+#[test]
+fn rules_that_let_accounts_act_as_anybody_are_reported() {
+    const WARNING: &str = "can write its own authzTo";
+    let (unit, guard) = (format!("ou=staff,{SUFFIX}"), "access to attrs=authzTo,authzFrom by * auth\n");
+    let account = format!("cn=ann,{unit}");
+    let ldif = format!(
+        "{}dn: {unit}\nobjectClass: organizationalUnit\n\n\
+         dn: {account}\nobjectClass: person\nsn: Abel\nuserPassword: secret\n\n",
+        people(1)
+    );
+    let cluster = loaded(single(), &ldif);
+    let node = &cluster.nodes[0];
+    let mut ann = Client::connect(node.ldap).unwrap();
+    ann.bind(&account, "secret").unwrap().ok();
+    let policy = |value| text(&node.admin(&["config", "set", "authz.policy", value])).contains(WARNING);
+    assert!(!policy("to"), "the default rules protect authzTo");
+
+    for (rules, is_open) in [
+        (format!("{guard}access to * by self write by users read"), false),
+        (format!("access to * by dn={} write by users read", dn("u0")), false),
+        ("access to attrs=mail by self write\naccess to * by users read".to_owned(), false),
+        ("access to * by self write by users read".to_owned(), true),
+        ("access to * by users write".to_owned(), true),
+        (format!("access to dn.one={unit} by self write\naccess to * by users read"), true),
+    ] {
+        let set = set_rules(node, &format!("{HIDE_PASSWORDS}{rules}"));
+        assert!(set.status.success(), "{}", text(&set));
+        let warns = [set, node.admin(&["healthcheck"])].map(|output| text(&output).contains(WARNING));
+        let written = ann.modify(&account, &[(Replace, "authzTo", &["*"])]).unwrap();
+        assert_eq!((warns, written.code == 0), ([is_open; 2], is_open), "{rules}");
+    }
+    assert_eq!(["none", "from", "all", "any", "to"].map(policy), [false, false, false, true, true]);
 }

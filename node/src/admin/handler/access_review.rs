@@ -16,9 +16,27 @@ pub fn remedy(exposure: &Exposure) -> String {
     format!("put this rule first: access to attrs={} by self write by anonymous auth by * none", exposure.attribute)
 }
 
+/// Describes the result of [`ReadView::open_delegation`].
+pub fn describe_delegation(parent: &str) -> String {
+    format!("every account below {parent} can write its own authzTo, and authz.policy then lets it act as anybody")
+}
+
+pub const DELEGATION_REMEDY: &str = "put this rule first: access to attrs=authzTo,authzFrom by * auth";
+
 /// Returns warnings about changing the settings of `view` to `next`. Refuses dangerous changes if
 /// `guard` is set.
 pub fn review(view: &ReadView, next: &Settings, guard: bool) -> Result<Vec<String>, Status> {
+    let (now, mut warnings) = (view.settings(), review_reading(view, next, guard)?);
+    if now.custom_access_rules() != next.custom_access_rules()
+        || now.in_force().proxy_policy != next.in_force().proxy_policy
+    {
+        let parent = view.open_delegation(next).map_err(|error| Status::internal(error.to_string()))?;
+        warnings.extend(parent.map(|parent| format!("{}\n{DELEGATION_REMEDY}", describe_delegation(&parent))));
+    }
+    Ok(warnings)
+}
+
+fn review_reading(view: &ReadView, next: &Settings, guard: bool) -> Result<Vec<String>, Status> {
     match (view.settings().custom_access_rules(), next.custom_access_rules()) {
         (before, after) if before == after => Ok(Vec::new()),
         (Some(_), None) if guard && !view.reveals_nothing(next) => Err(Status::failed_precondition(

@@ -27,6 +27,10 @@ fn of_access(view: &ReadView) -> Result<HealthFinding, DirectoryError> {
         return Ok(finding(CHECK, "", HealthLevel::Warning, what, "set the rules with \"bindery access set FILE\""));
     }
     let Some(exposure) = view.exposure(view.settings())? else {
+        if let Some(parent) = view.open_delegation(view.settings())? {
+            let what = access_review::describe_delegation(&parent);
+            return Ok(finding(CHECK, "", HealthLevel::Warning, what, access_review::DELEGATION_REMEDY));
+        }
         return Ok(ok(CHECK, "", "ordinary accounts cannot read the password hashes of others".to_owned()));
     };
     let level = if exposure.anonymous { HealthLevel::Critical } else { HealthLevel::Warning };
