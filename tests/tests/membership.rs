@@ -3,7 +3,9 @@
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::support::{edit_config, eventually, found, load, people};
+use bindery_wire::request::ChangeOperation::Replace;
 
 /// Configures `nodes` nodes and starts the first three. Those list only each other as peers, while
 /// the rest list all nodes.
@@ -96,4 +98,45 @@ fn nodes_are_added_promoted_replaced_and_removed_by_one_command_each() {
     client.add_person(SUFFIX, "after").expect("a connection").ok();
     assert_eq!(members(&cluster, other).len(), 3);
     cluster.equal_dumps();
+}
+
+/// The log has no copy of a bulk load, and at its index it names only the first node.
+#[test]
+fn a_new_node_gets_a_load_whose_node_has_left() {
+    const PEOPLE: usize = 20;
+    // With many writes, the new node's log stalls before it names any later member.
+    for (tls, writes) in [(false, 0), (true, 4000)] {
+        let mut cluster = ProcessCluster::prepare(ClusterOptions { tls, ..ClusterOptions::default() });
+        let peers: Vec<_> = cluster.nodes.iter().map(|node| format!("\"{}={}\"", node.name, node.grpc)).collect();
+        for (at, node) in cluster.nodes.iter().enumerate() {
+            let own = &peers[at.saturating_sub(1)..=at];
+            let expect = format!("expect = {}", own.len());
+            edit_config(node, |text| text.replace(&peers.join(", "), &own.join(", ")).replace("expect = 3", &expect));
+        }
+        cluster.nodes[0].start();
+        cluster.wait_ready(Duration::from_secs(60));
+        load(&cluster.nodes[0], &people(PEOPLE));
+        write_often(&cluster.nodes[0], writes);
+        for at in 1..3 {
+            cluster.nodes[at].start();
+            let (old, new) = (&cluster.nodes[at - 1], &cluster.nodes[at]);
+            let replace = ["member", "replace", &old.name, &new.name, &new.grpc.to_string()];
+            eventually(new, |_| old.admin(&replace).status.success());
+            // The command has waited for the data.
+            cluster.nodes[at - 1].kill();
+            eventually(&cluster.nodes[at], |node| found(node, "(uid=*)") == Some(PEOPLE));
+        }
+    }
+}
+
+/// Fills the log with `count` small entries.
+fn write_often(node: &Node, count: usize) {
+    const CLIENTS: usize = 16;
+    let write = || {
+        let mut client = Client::admin(node.ldap).expect("a ready node");
+        for number in 0..count / CLIENTS {
+            client.modify(SUFFIX, &[(Replace, "description", &[&number.to_string()])]).expect("a connection").ok();
+        }
+    };
+    std::thread::scope(|scope| (0..CLIENTS).for_each(|_| drop(scope.spawn(write))));
 }

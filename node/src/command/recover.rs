@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bindery_ctl::output::{self, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::{Directory, SnapshotReader};
-use bindery_raft::{MachineError, Peer, SystemRandomness, apply_whole_log};
+use bindery_raft::{MachineError, SystemRandomness, apply_whole_log};
 use bindery_store::OsFiles;
 use clap::Args;
 
@@ -18,7 +18,7 @@ use crate::config::Config;
 use crate::error::AnyError;
 use crate::host::lock;
 use crate::replica::data_dir::{BEFORE_RECOVERY, RECOVERED, RECOVERING, finish_recovery};
-use crate::replica::machine::{DirectoryMachine, Fetch};
+use crate::replica::machine::{DirectoryMachine, Fetch, Sources};
 use crate::replica::options::{directory_options, raft_options};
 
 /// Printed if `--force-new-cluster` is missing.
@@ -125,7 +125,7 @@ fn open_and_replay(config: &Config) -> Result<Directory, AnyError> {
 struct NoPeers;
 
 impl Fetch for NoPeers {
-    fn fetch(&self, _directory: &Directory, contains: u64, _members: &[Peer]) -> Result<(), MachineError> {
+    fn fetch(&self, _directory: &Directory, contains: u64, _from: Sources<'_>) -> Result<(), MachineError> {
         Err(MachineError::new(format!(
             "the bulk load at log index {contains} never reached this node; recover another one, or restore a backup"
         )))

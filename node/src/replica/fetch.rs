@@ -3,6 +3,7 @@
 //! A node does this when the log commits a bulk load that it did not receive, when it has diverged
 //! from the other replicas, or when its store has a corrupt page.
 
+use std::collections::HashSet;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -13,7 +14,7 @@ use bindery_proto::admin::peer_client::PeerClient;
 use bindery_raft::{MachineError, Network, Peer};
 use parking_lot::Mutex;
 
-use super::machine::Fetch;
+use super::machine::{Fetch, Sources};
 use crate::error::AnyError;
 use crate::limits;
 use crate::tls::NodeNetwork;
@@ -32,7 +33,7 @@ const WARN_INTERVAL: Duration = Duration::from_secs(10);
 pub struct Fetcher {
     /// This node's name.
     name: String,
-    /// The configured peers, which are used until a membership has been applied.
+    /// The configured peers.
     peers: Vec<Peer>,
     network: NodeNetwork,
     runtime: tokio::runtime::Handle,
@@ -47,24 +48,23 @@ pub struct Fetcher {
 }
 
 impl Fetch for Fetcher {
-    fn fetch(&self, directory: &Directory, contains: u64, members: &[Peer]) -> Result<(), MachineError> {
+    fn fetch(&self, directory: &Directory, contains: u64, from: Sources<'_>) -> Result<(), MachineError> {
         tracing::info!(contains, "fetching the directory from another node");
 
-        while !self.try_fetch(directory, contains, members)? {
+        while !self.try_fetch(directory, contains, from)? {
             std::thread::sleep(RETRY_DELAY);
         }
         Ok(())
     }
 
-    fn try_fetch(&self, directory: &Directory, contains: u64, members: &[Peer]) -> Result<bool, MachineError> {
+    fn try_fetch(&self, directory: &Directory, contains: u64, from: Sources<'_>) -> Result<bool, MachineError> {
         if self.stopped.load(Ordering::Acquire) {
             return Err(MachineError::new("stopped while the directory was being fetched from another node"));
         }
         self.limit_blocking_install(directory)?;
         let damage = directory.damage().map(tracing::field::display);
         let mut failures = Vec::new();
-        let known = if members.is_empty() { &self.peers } else { members };
-        for peer in known.iter().filter(|peer| peer.name != self.name) {
+        for peer in self.candidates(from) {
             match self.runtime.block_on(self.fetch_from(directory, contains, &peer.address)) {
                 Ok(()) => {
                     tracing::info!(from = peer.name, repaired = damage, "the directory has been fetched");
@@ -121,6 +121,20 @@ impl Fetcher {
     /// Aborts the current fetch, and makes all later ones fail.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
+    }
+
+    /// Returns the nodes to ask in this round, the most likely first.
+    ///
+    /// A node that replays an old log knows only old members, and its log stops growing while apply
+    /// waits. Its configured peers may then be the only ones that still exist.
+    fn candidates(&self, from: Sources<'_>) -> Vec<Peer> {
+        let mut peers = match from {
+            Sources::Only(peers) => peers.to_vec(),
+            Sources::Any(applied) => [&self.network.members(), &self.peers, applied].concat(),
+        };
+        let mut addresses = HashSet::new();
+        peers.retain(|peer| peer.name != self.name && addresses.insert(peer.address.clone()));
+        peers
     }
 
     /// Ends a deadlock: the leader's snapshot waits for apply, while apply waits for this fetch.

@@ -21,22 +21,31 @@ const DAMAGE_RETRY: Duration = Duration::from_millis(500);
 /// Prefix of the replicated settings that name removed nodes.
 pub const REMOVED_NODE: &str = "state.removed.";
 
+/// The nodes that a fetch may ask.
+#[derive(Debug, Clone, Copy)]
+pub enum Sources<'a> {
+    /// Any node of the cluster. The list has the members of the last applied entry, which may all
+    /// have left since.
+    Any(&'a [Peer]),
+    /// Only these, because others may have diverged.
+    Only(&'a [Peer]),
+}
+
 /// Copies the whole directory from another node.
 pub trait Fetch: Send + Sync {
-    /// Installs a snapshot that includes the log index `contains`, from one of the other
-    /// `members`. Blocks until it succeeds.
+    /// Installs a snapshot that includes the log index `contains`. Blocks until it succeeds.
     ///
     /// # Errors
     /// Fails if the node is stopping, or if another snapshot install blocks this one for too long.
-    fn fetch(&self, directory: &Directory, contains: u64, members: &[Peer]) -> Result<(), MachineError>;
+    fn fetch(&self, directory: &Directory, contains: u64, from: Sources<'_>) -> Result<(), MachineError>;
 
     /// Like [`Fetch::fetch`], but asks each node only once. Returns whether a snapshot was
     /// installed.
     ///
     /// # Errors
     /// Fails if the node is stopping.
-    fn try_fetch(&self, directory: &Directory, contains: u64, members: &[Peer]) -> Result<bool, MachineError> {
-        self.fetch(directory, contains, members).map(|()| true)
+    fn try_fetch(&self, directory: &Directory, contains: u64, from: Sources<'_>) -> Result<bool, MachineError> {
+        self.fetch(directory, contains, from).map(|()| true)
     }
 
     /// Takes the pending request to replace this node's directory, if there is one. Returns the
@@ -104,7 +113,7 @@ impl DirectoryMachine {
     /// an empty reply.
     fn apply_all(&self, entries: &[LogEntry]) -> Result<Vec<Bytes>, MachineError> {
         if let Some(from) = self.fetcher.wanted() {
-            self.fetch(self.applied_index(), &from)?;
+            self.fetch(self.applied_index(), Sources::Only(&from))?;
         }
         let mut replies = Vec::with_capacity(entries.len());
         loop {
@@ -133,12 +142,12 @@ impl DirectoryMachine {
             if complete {
                 return Ok(replies);
             }
-            self.fetch(lacks, &self.members())?;
+            self.fetch(lacks, Sources::Any(&self.members()))?;
         }
     }
 
     /// Fetches the directory. Until that is done, this node neither leads nor serves reads.
-    fn fetch(&self, contains: u64, from: &[Peer]) -> Result<(), MachineError> {
+    fn fetch(&self, contains: u64, from: Sources<'_>) -> Result<(), MachineError> {
         self.incomplete.store(true, Ordering::Release);
         let fetched = self.fetcher.fetch(&self.directory, contains, from);
         self.incomplete.store(false, Ordering::Release);
@@ -160,7 +169,7 @@ impl DirectoryMachine {
     fn try_repair(&self) -> Result<bool, MachineError> {
         let members = self.members();
         self.incomplete.store(members.len() > 1, Ordering::Release);
-        let repaired = self.fetcher.try_fetch(&self.directory, self.applied_index(), &members)?;
+        let repaired = self.fetcher.try_fetch(&self.directory, self.applied_index(), Sources::Any(&members))?;
         self.incomplete.fetch_and(!repaired, Ordering::AcqRel);
         Ok(repaired)
     }

@@ -12,7 +12,7 @@ use bindery_store::OsFiles;
 use tokio::sync::watch;
 
 use super::fetch::Fetcher;
-use super::machine::{DirectoryMachine, Fetch};
+use super::machine::{DirectoryMachine, Fetch, Sources};
 use crate::config::Config;
 use crate::error::AnyError;
 use crate::host::background;
@@ -94,7 +94,7 @@ pub async fn replace_store(
     let (work, folder) = (config.load_folder(), config.data.join("store"));
     let replace = move || {
         let fetched = Directory::open(Arc::new(OsFiles), &work, options)?;
-        fetcher.fetch(&fetched, purged, &[])?;
+        fetcher.fetch(&fetched, purged, Sources::Any(&[]))?;
         fetched.replace_store_in(&folder)?;
         Ok(std::fs::remove_dir_all(work)?)
     };

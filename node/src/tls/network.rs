@@ -65,10 +65,13 @@ struct Names {
 }
 
 impl Names {
-    fn at(&self, address: &str) -> Option<String> {
+    fn members(&self) -> Vec<Peer> {
         let members = self.cluster.get().map(|cluster| cluster.status().members).unwrap_or_default();
-        let member = members.into_iter().find(|member| member.address == address).map(|member| member.name);
-        member.or_else(|| self.configured.iter().find(|peer| peer.address == address).map(|peer| peer.name.clone()))
+        members.into_iter().map(|member| Peer { name: member.name, address: member.address }).collect()
+    }
+
+    fn at(&self, address: &str) -> Option<String> {
+        self.members().iter().chain(&self.configured).find(|peer| peer.address == address).map(|peer| peer.name.clone())
     }
 }
 
@@ -81,6 +84,11 @@ impl NodeNetwork {
     /// Returns the id of this node's cluster, once it has one.
     pub fn cluster_id(&self) -> Option<String> {
         self.names.cluster.get()?.status().cluster_id
+    }
+
+    /// Returns the newest members in this node's log, or none before Raft runs.
+    pub fn members(&self) -> Vec<Peer> {
+        self.names.members()
     }
 
     async fn dial_clear(self, address: String) -> io::Result<TokioIo<TcpStream>> {

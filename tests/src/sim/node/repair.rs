@@ -9,10 +9,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bindery_directory::{Directory, DirectoryError};
-use bindery_raft::{Machine, MachineError, Peer};
+use bindery_raft::{Machine, MachineError};
 use bindery_store::FileSystem;
 
-use super::machine::{DirectoryMachine, Fetch};
+use super::machine::{DirectoryMachine, Fetch, Sources};
 use super::{STORE_FOLDER, SimNode, open_directory};
 use crate::faulty_file::FaultyFiles;
 
@@ -25,7 +25,7 @@ type AnyError = Box<dyn std::error::Error + Send + Sync>;
 struct Fetcher(Arc<SimNode>);
 
 impl Fetch for Fetcher {
-    fn fetch(&self, directory: &Directory, _: u64, _: &[Peer]) -> Result<(), MachineError> {
+    fn fetch(&self, directory: &Directory, _: u64, _: Sources<'_>) -> Result<(), MachineError> {
         copy_into(&self.0, directory).map_err(|error| MachineError::new(format!("fetch: {error}")))
     }
 }
