@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bindery_proto::raft as wire;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use openraft::ChangeMembers;
 use tokio::time::{Duration, Instant};
 use wire::change_reply::Result as Outcome;
@@ -225,11 +226,30 @@ impl Inner {
             if let Err(why) = self.await_majority(running, &left).await {
                 return Outcome::Refused(why);
             }
+            let others = left.iter().filter_map(|id| membership.get_node(id));
+            if id == running.id && !self.any_is_complete(others).await {
+                return Outcome::Refused(format!(
+                    "{:?} may have the only copy of the data, because the other voters are still fetching it or do not \
+                     answer; try again when \"bindery status\" shows that one has caught up",
+                    remove.name
+                ));
+            }
         }
         match self.remove_id(running, id).await {
             Ok(()) => Outcome::Done(id),
             Err(why) => Outcome::Unknown(why),
         }
+    }
+
+    /// Returns whether one of `members` answers, and is not fetching data.
+    async fn any_is_complete(&self, members: impl Iterator<Item = &Member>) -> bool {
+        let mut answers: FuturesUnordered<_> = members.map(|member| self.find(member, &member.address)).collect();
+        while let Some(hello) = answers.next().await {
+            if hello.is_some_and(|hello| !hello.incomplete) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Turns a replica into an ordinary learner, which becomes a voter once it has caught up.

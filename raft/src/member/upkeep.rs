@@ -3,7 +3,7 @@
 //! The leader completes interrupted changes, promotes learners and logs unreachable members. Every
 //! node detects its own removal.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -16,11 +16,12 @@ use crate::error::StartError;
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
 use crate::state::running::Running;
+use crate::types::Member;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A joint membership older than this is considered interrupted.
 const JOINT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A learner this close to the end of the log, twice in a row, has caught up.
+/// A learner's log must stay this close to the leader's until the learner is promoted.
 const CAUGHT_UP_ENTRIES: u64 = 128;
 /// A member that hears from no leader for this long checks whether it was removed. This is longer
 /// than any election.
@@ -32,7 +33,8 @@ struct LeaderState {
     led_since: Option<Instant>,
     silence: Silence,
     joint_since: Option<Instant>,
-    caught_up: BTreeSet<u64>,
+    /// The learners whose logs are close, each with the index that it must apply to become a voter.
+    close: BTreeMap<u64, u64>,
 }
 
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
@@ -99,15 +101,21 @@ impl Inner {
         let last = metrics.last_log_index.unwrap_or(0);
         let replication = metrics.replication.as_ref();
         let matched = |id: u64| replication.and_then(|r| r.get(&id).copied().flatten()).map(|l| l.index);
-        let close: BTreeSet<u64> = membership
+        let close: BTreeMap<u64, u64> = membership
             .learner_ids()
             .filter(|id| membership.get_node(id).is_some_and(|m| !m.replica))
-            .filter(|id| matched(*id).is_some_and(|index| index + CAUGHT_UP_ENTRIES >= last))
             // The matched index of a dead learner can still look current.
             .filter(|id| self.reachable(running, &metrics, *id))
+            .filter(|id| matched(*id).is_some_and(|index| index + CAUGHT_UP_ENTRIES >= last))
+            // The goal stays fixed, so that a learner reaches it under any load.
+            .map(|id| (id, state.close.get(&id).copied().unwrap_or(last)))
             .collect();
-        let ready: BTreeSet<u64> = close.intersection(&state.caught_up).copied().collect();
-        state.caught_up = close;
+        let before = std::mem::replace(&mut state.close, close);
+        let asked = before
+            .into_iter()
+            .filter(|(id, _)| state.close.contains_key(id))
+            .map(async |(id, goal)| self.has_applied(membership.get_node(&id)?, goal).await.then_some(id));
+        let ready: BTreeSet<u64> = join_all(asked).await.into_iter().flatten().collect();
         if ready.is_empty() {
             return Ok(());
         }
@@ -115,6 +123,13 @@ impl Inner {
         let Ok(_guard) = running.changes.try_lock() else { return Ok(()) };
         tracing::info!(?ready, "promoting members that have caught up");
         self.change(running, ChangeMembers::AddVoterIds(ready)).await
+    }
+
+    /// Returns whether `member` has all data up to `index`. Its log alone does not show that,
+    /// because an entry may refer to data that the member has yet to fetch.
+    async fn has_applied(&self, member: &Member, index: u64) -> bool {
+        let hello = self.find(member, &member.address).await;
+        hello.is_some_and(|hello| !hello.incomplete && hello.applied.is_none_or(|applied| applied >= index))
     }
 
     /// Asks the other nodes whether this node was removed. The leader does not notify a removed

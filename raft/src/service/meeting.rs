@@ -47,6 +47,8 @@ impl Inner {
             removed: self.has_removed(&request.incarnation),
             process: self.process,
             abstains: self.running().is_none_or(|running| !running.freshness.may_follow()),
+            applied: Some(self.running().and_then(|running| running.apply.applied.applied()).unwrap_or(0)),
+            incomplete: self.machine.is_incomplete(),
             ..wire::HelloReply::default()
         };
         match identity.member {

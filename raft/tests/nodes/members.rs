@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::{Nodes, barrier, soon};
-use bindery_raft::ChangeError;
+use bindery_raft::{ChangeError, Role};
 use tokio::time::Instant;
 
 /// All recorded addresses are dead, and recording the new ones needs a leader.
@@ -73,6 +73,36 @@ async fn a_removal_that_would_lose_the_quorum_is_refused() {
     nodes.cluster(0).remove_member("n3", soon()).await.unwrap();
     nodes.cluster(0).remove_member("n2", soon()).await.unwrap();
     nodes.write(0, "c=1").await;
+}
+
+/// Writes would wait for such a voter, and it would seem safe to remove the node that has the data.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_learner_that_lacks_data_is_not_promoted() {
+    let mut nodes = Nodes::formed(3, |_| {}).await;
+    nodes.cluster(0).remove_member("n3", soon()).await.unwrap();
+    nodes.nodes[2].stop().await;
+    nodes.nodes[2].wipe();
+    nodes.nodes[2].machine.set_incomplete(true);
+    nodes.nodes[2].start().await;
+    nodes.write(0, "a=1").await;
+    nodes.until("n3 has the log", |nodes| nodes.nodes[2].machine.get("a").is_some()).await;
+    let voters = |nodes: &Nodes| nodes.cluster(0).status().members.iter().filter(|member| member.voter).count();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(voters(&nodes), 2);
+    nodes.nodes[2].machine.set_incomplete(false);
+    nodes.until("n3 votes", |nodes| voters(nodes) == 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_voter_with_all_data_is_not_removed() {
+    let nodes = Nodes::formed(2, |_| {}).await;
+    nodes.nodes[1].machine.set_incomplete(true);
+    nodes.until("n1 leads", |nodes| nodes.cluster(0).status().role == Role::Leader).await;
+    let refused = nodes.cluster(1).remove_member("n1", soon()).await;
+    assert!(matches!(&refused, Err(ChangeError::Refused { why }) if why.contains("only copy")), "{refused:?}");
+    nodes.nodes[1].machine.set_incomplete(false);
+    nodes.cluster(1).remove_member("n1", soon()).await.unwrap();
+    nodes.write(1, "a=1").await;
 }
 
 /// The removed node is still running under its old id.
