@@ -71,7 +71,10 @@ impl Names {
     }
 
     fn at(&self, address: &str) -> Option<String> {
-        self.members().iter().chain(&self.configured).find(|peer| peer.address == address).map(|peer| peer.name.clone())
+        // Another node may have taken the address of a removed one.
+        let is_removed = |peer: &Peer| self.cluster.get().is_some_and(|cluster| cluster.has_removed(&peer.name));
+        let configured = self.configured.iter().filter(|peer| !is_removed(peer));
+        self.members().iter().chain(configured).find(|peer| peer.address == address).map(|peer| peer.name.clone())
     }
 }
 

@@ -137,6 +137,11 @@ impl Cluster {
         self.inner.machine.is_incomplete()
     }
 
+    /// See [`Machine::has_removed`].
+    pub fn has_removed(&self, name: &str) -> bool {
+        self.inner.machine.has_removed(name)
+    }
+
     /// Returns the reason, if any, why this node may lack writes that it acknowledged before it
     /// started. While there is one, the caller must only serve what [`Cluster::read`] has
     /// confirmed.
