@@ -108,7 +108,11 @@ async fn verify_contents(shared: &Shared, repair: bool) -> Result<VerifyReply, S
         if repair {
             let why =
                 "cannot tell which replica is correct: that needs identical data on more than half of the members";
-            return Err(Status::failed_precondition(format!("{why}; see \"bindery verify\", and restore a backup")));
+            let remedy = match replicas.iter().all(|replica| replica.trees.is_ok()) {
+                true => "restore a backup",
+                false => "bring back or remove the members that could not be compared",
+            };
+            return Err(Status::failed_precondition(format!("{why}; see \"bindery verify\", and {remedy}")));
         }
         return Ok(reply(shared, index, &replicas));
     };
