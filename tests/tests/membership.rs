@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
-use bindery_tests::support::{edit_config, eventually, found, load, people};
+use bindery_tests::support::{edit_config, eventually, found, load, people, text, with_tls};
 use bindery_wire::request::ChangeOperation::Replace;
 
 /// Configures `nodes` nodes and starts the first three. Those list only each other as peers, while
@@ -106,27 +106,94 @@ fn a_new_node_gets_a_load_whose_node_has_left() {
     const PEOPLE: usize = 20;
     // With many writes, the new node's log stalls before it names any later member.
     for (tls, writes) in [(false, 0), (true, 4000)] {
-        let mut cluster = ProcessCluster::prepare(ClusterOptions { tls, ..ClusterOptions::default() });
-        let peers: Vec<_> = cluster.nodes.iter().map(|node| format!("\"{}={}\"", node.name, node.grpc)).collect();
-        for (at, node) in cluster.nodes.iter().enumerate() {
-            let own = &peers[at.saturating_sub(1)..=at];
-            let expect = format!("expect = {}", own.len());
-            edit_config(node, |text| text.replace(&peers.join(", "), &own.join(", ")).replace("expect = 3", &expect));
-        }
-        cluster.nodes[0].start();
-        cluster.wait_ready(Duration::from_secs(60));
+        let mut cluster = first_of(ClusterOptions { tls, ..ClusterOptions::default() }, &[&[0, 1], &[1, 2]]);
         load(&cluster.nodes[0], &people(PEOPLE));
         write_often(&cluster.nodes[0], writes);
         for at in 1..3 {
             cluster.nodes[at].start();
             let (old, new) = (&cluster.nodes[at - 1], &cluster.nodes[at]);
-            let replace = ["member", "replace", &old.name, &new.name, &new.grpc.to_string()];
-            eventually(new, |_| old.admin(&replace).status.success());
+            replace(old, new);
             // The command has waited for the data.
             cluster.nodes[at - 1].kill();
             eventually(&cluster.nodes[at], |node| found(node, "(uid=*)") == Some(PEOPLE));
         }
     }
+}
+
+#[test]
+fn an_outdated_peer_list_is_reported_and_its_correction_helps() {
+    let mut cluster = first_of(with_tls(), &[&[0, 1], &[0, 2]]);
+    let warns = |node: &Node| text(&node.admin(&["healthcheck"])).contains("names no other member");
+    assert!(!warns(&cluster.nodes[0]));
+    load(&cluster.nodes[0], &people(1));
+    cluster.nodes[1].start();
+    add(&cluster.nodes[0], &cluster.nodes[1], &["--replica"]);
+    eventually(&cluster.nodes[1], |node| found(node, "(uid=*)") == Some(1));
+    assert!(warns(&cluster.nodes[0]));
+
+    // Over TLS, the replica trusts no node that has joined during its absence.
+    cluster.nodes[1].stop();
+    cluster.nodes[2].start();
+    replace(&cluster.nodes[0], &cluster.nodes[2]);
+    cluster.nodes[0].kill();
+    Client::admin(cluster.nodes[2].ldap).expect("a ready node").add_person(SUFFIX, "later").expect("a connection").ok();
+    cluster.nodes[1].start();
+    eventually(&cluster.nodes[1], |node| node.output().contains("list them in its cluster.peers"));
+    cluster.nodes[1].stop();
+    set_peers(&cluster, 1, &[1, 2]);
+    cluster.nodes[1].start();
+    eventually(&cluster.nodes[1], |node| found(node, "(uid=*)") == Some(2));
+}
+
+#[test]
+fn a_new_node_can_take_the_address_of_a_removed_one() {
+    let mut cluster = first_of(with_tls(), &[&[0, 1], &[0, 2]]);
+    cluster.nodes[0].stop();
+    set_peers(&cluster, 0, &[0, 1]);
+    cluster.nodes[..2].iter_mut().for_each(Node::start);
+    eventually(&cluster.nodes[1], |node| Client::admin(node.ldap).is_ok());
+    cluster.nodes[0].admin_ok(&["member", "remove", "node2"]);
+    cluster.nodes[1].kill();
+
+    let (taken, own) = (cluster.nodes[1].grpc, cluster.nodes[2].grpc);
+    edit_config(&cluster.nodes[2], |text| text.replace(&own.to_string(), &taken.to_string()));
+    cluster.nodes[2].grpc = taken;
+    cluster.nodes[2].start();
+    add(&cluster.nodes[0], &cluster.nodes[2], &[]);
+    wait_for(&cluster, "node3 votes", |members| members.contains(&("node3".to_owned(), true)));
+}
+
+/// Starts the first node as a cluster of its own. The others get the peer `lists`, in their order.
+fn first_of(options: ClusterOptions, lists: &[&[usize]]) -> ProcessCluster {
+    let mut cluster = ProcessCluster::prepare(options);
+    set_peers(&cluster, 0, &[0]);
+    (1..).zip(lists).for_each(|(at, list)| set_peers(&cluster, at, list));
+    cluster.nodes[0].start();
+    cluster.wait_ready(Duration::from_secs(60));
+    cluster
+}
+
+fn set_peers(cluster: &ProcessCluster, at: usize, list: &[usize]) {
+    let peer = |at: &usize| format!("{}={}", cluster.nodes[*at].name, cluster.nodes[*at].grpc);
+    let edit = |line: &str| match line.split_once(" = ") {
+        Some(("peers", _)) => format!("peers = {:?}\n", list.iter().map(peer).collect::<Vec<_>>()),
+        Some(("expect", _)) => format!("expect = {}\n", list.len()),
+        _ => format!("{line}\n"),
+    };
+    edit_config(&cluster.nodes[at], |text| text.lines().map(edit).collect());
+}
+
+/// Retries, because `new` may not be listening yet.
+fn add(member: &Node, new: &Node, options: &[&str]) {
+    let address = new.grpc.to_string();
+    eventually(new, |_| member.admin(&[&["member", "add", &new.name, &address], options].concat()).status.success());
+}
+
+/// Likewise.
+fn replace(old: &Node, new: &Node) {
+    eventually(new, |_| {
+        old.admin(&["member", "replace", &old.name, &new.name, &new.grpc.to_string()]).status.success()
+    });
 }
 
 /// Fills the log with `count` small entries.

@@ -1,7 +1,6 @@
 //! Tells the leader this node's configured address when the membership may have another one.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bindery_proto::raft as wire;
 use bindery_proto::raft::change_reply::Result as Outcome;
@@ -28,9 +27,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
             let (Some(inner), Some(running)) = (weak_inner.upgrade(), weak_running.upgrade()) else { return };
             let has_moved = inner.has_moved(&running);
             // A node that the leader cannot reach does not learn which address the leader uses.
-            let is_reached =
-                running.has_seen_leader.load(Ordering::Relaxed) && !running.leader_silent.load(Ordering::Relaxed);
-            if !has_moved && (is_reached || running.leader() == Leader::Me) {
+            if !has_moved && running.hears_leader() {
                 continue;
             }
             match tokio::time::timeout(CHANGE_TIMEOUT, inner.report_address(&running)).await {

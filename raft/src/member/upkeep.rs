@@ -26,6 +26,9 @@ const CAUGHT_UP_ENTRIES: u64 = 128;
 /// A member that hears from no leader for this long checks whether it was removed. This is longer
 /// than any election.
 const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// A node that still refuses an unknown sender after asking this often knows nobody who could vouch
+/// for it.
+const REFUSALS_BEFORE_WARNING: u32 = 5;
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -50,12 +53,19 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
     let (weak_inner, weak_running) = (Arc::downgrade(inner), Arc::downgrade(running));
     inner.spawn(async move {
         let mut state = LeaderState::default();
-        let mut asked = Instant::now();
+        let (mut asked, mut refusals) = (Instant::now(), 0_u32);
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let (Some(inner), Some(running)) = (weak_inner.upgrade(), weak_running.upgrade()) else { return };
             if running.met_stranger.swap(false, Ordering::Relaxed) {
                 inner.refresh_members(&running).await;
+                refusals = if running.hears_leader() { 0 } else { refusals.saturating_add(1) };
+                if refusals == REFUSALS_BEFORE_WARNING {
+                    tracing::warn!(
+                        "this node hears no leader, and refuses a node that it does not know as a member; if the members \
+                         have changed while it was down, list them in its cluster.peers and restart it"
+                    );
+                }
             }
             let result = match running.leader() {
                 Leader::Me => tokio::time::timeout(CHANGE_TIMEOUT, inner.lead(&running, &mut state)).await,

@@ -1,5 +1,7 @@
 //! Finds the current leader, chooses its successor and transfers leadership.
 
+use std::sync::atomic::Ordering;
+
 use openraft::async_runtime::WatchReceiver;
 
 use super::inner::Inner;
@@ -26,6 +28,12 @@ impl Running {
                 None => Leader::Unknown,
             },
         }
+    }
+
+    /// Returns whether this node leads, or hears from a leader.
+    pub fn hears_leader(&self) -> bool {
+        let is_reached = self.has_seen_leader.load(Ordering::Relaxed) && !self.leader_silent.load(Ordering::Relaxed);
+        is_reached || self.leader() == Leader::Me
     }
 
     /// Returns the best next leader: the most up-to-date voter, preferring those with a correct

@@ -43,6 +43,7 @@ pub fn of_status(status: &StatusReply, local: bool, now_s: u64) -> Vec<HealthFin
     }
     for node in status.nodes.iter().filter(|node| node.reachable) {
         findings.extend([serving(status, node), lag(status, node)]);
+        findings.extend(peers(node));
         findings.extend(disk(node));
         findings.extend(memory(node));
         findings.extend(connections(node));
@@ -160,6 +161,12 @@ fn lag(status: &StatusReply, node: &NodeStatus) -> HealthFinding {
         what,
         "check its disk and CPU load: it applies the log more slowly than the other nodes",
     )
+}
+
+fn peers(node: &NodeStatus) -> Option<HealthFinding> {
+    let what = "its cluster.peers names no other member, so it could not rejoin after losing its disk";
+    let remedy = "list all members in its cluster.peers, and restart it";
+    node.lists_no_member.then(|| finding("peers", &node.name, HealthLevel::Warning, what.to_owned(), remedy))
 }
 
 fn disk(node: &NodeStatus) -> Option<HealthFinding> {
