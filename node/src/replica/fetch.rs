@@ -125,8 +125,8 @@ impl Fetcher {
 
     /// Returns the nodes to ask in this round, the most likely first.
     ///
-    /// A node that replays an old log knows only old members, and its log stops growing while apply
-    /// waits. Its configured peers may then be the only ones that still exist.
+    /// A node that replays an old log knows only old members, and its log stops growing while
+    /// apply waits. Its configured peers may then be the only ones that still exist.
     fn candidates(&self, from: Sources<'_>) -> Vec<Peer> {
         let mut peers = match from {
             Sources::Only(peers) => peers.to_vec(),

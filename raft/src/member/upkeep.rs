@@ -26,8 +26,8 @@ const CAUGHT_UP_ENTRIES: u64 = 128;
 /// A member that hears from no leader for this long checks whether it was removed. This is longer
 /// than any election.
 const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
-/// A node that still refuses an unknown sender after asking this often knows nobody who could vouch
-/// for it.
+/// A node that still refuses an unknown sender after asking this often knows nobody who could
+/// vouch for it.
 const REFUSALS_BEFORE_WARNING: u32 = 5;
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -36,7 +36,7 @@ struct LeaderState {
     led_since: Option<Instant>,
     silence: Silence,
     joint_since: Option<Instant>,
-    /// The learners whose logs are close, each with the index that it must apply to become a voter.
+    /// The learners whose logs are close, each with the index that it must apply to vote.
     close: BTreeMap<u64, u64>,
 }
 

@@ -75,7 +75,7 @@ async fn a_removal_that_would_lose_the_quorum_is_refused() {
     nodes.write(0, "c=1").await;
 }
 
-/// Writes would wait for such a voter, and it would seem safe to remove the node that has the data.
+/// Writes would wait for such a voter, and it would seem safe to remove the node with the data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_that_lacks_data_is_not_promoted() {
     let mut nodes = Nodes::formed(3, |_| {}).await;
