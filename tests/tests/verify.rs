@@ -37,8 +37,8 @@ fn strict() -> Search {
     search(SUFFIX, "(uid=victim)").strict()
 }
 
-#[test]
-fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
+/// Returns three nodes, the last of which has a falsified entry.
+fn diverged_cluster() -> ProcessCluster {
     let mut cluster = ProcessCluster::three();
     let mut client = Client::admin(cluster.nodes[0].ldap).expect("a connection");
     client.add_suffix().expect("an answer").ok();
@@ -52,6 +52,14 @@ fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
     falsify(&cluster.nodes[2], b"victim", b"villan");
     cluster.nodes[2].start();
     cluster.wait_ready(Duration::from_secs(30));
+    cluster
+}
+
+#[test]
+fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
+    let cluster = diverged_cluster();
+    // Bind first: the node refuses binds too, once it knows that it differs.
+    let mut there = Client::admin(cluster.nodes[2].ldap).expect("a connection");
     let told = cluster.nodes[0].admin(&["verify", "-o", "json"]);
     assert_eq!(told.status.code(), Some(1), "{told:?}");
     let report: serde_json::Value = serde_json::from_slice(&told.stdout).expect("JSON");
@@ -60,7 +68,6 @@ fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
     assert_eq!(report["replicas"][2]["differs"], serde_json::json!(["entries"]), "{report}");
 
     // The node detects the divergence itself, and refuses reads so that clients fail over.
-    let mut there = Client::admin(cluster.nodes[2].ldap).expect("a connection");
     let until = Instant::now() + Duration::from_secs(20);
     loop {
         let code = there.search(&strict()).expect("an answer").outcome.code;
@@ -80,6 +87,31 @@ fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
         std::thread::sleep(Duration::from_millis(100));
     }
     cluster.equal_dumps();
+    let mut client = Client::admin(cluster.nodes[0].ldap).expect("a connection");
     client.add_person(SUFFIX, "three").expect("an answer").ok();
     cluster.equal_dumps();
+}
+
+/// A restore would lose every write since the backup, although two nodes hold the right data.
+#[test]
+fn a_repair_asks_for_the_absent_member_that_would_break_a_tie() {
+    let mut cluster = diverged_cluster();
+    cluster.nodes[1].stop();
+    cluster.leader();
+    let refused = cluster.nodes[0].admin(&["verify", "--repair"]);
+    let advice = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+    assert!(advice.contains("bring back") && !advice.contains("backup"), "{advice}");
+
+    cluster.nodes[1].start();
+    // `wait_ready` would also wait for the diverged node, which may refuse binds by now.
+    let until = Instant::now() + Duration::from_secs(30);
+    while Client::admin(cluster.nodes[1].ldap).is_err() {
+        assert!(Instant::now() < until, "the member has not come back\n{}", cluster.output());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    let told = cluster.nodes[0].admin_ok(&["verify", "--repair"]);
+    assert_eq!(told.matches("same").count(), 3, "{told}");
+    let dump = cluster.nodes[0].admin_ok(&["dump"]);
+    assert!(dump.contains("victim") && !dump.contains("villan"), "{dump}");
 }
