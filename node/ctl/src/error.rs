@@ -125,8 +125,9 @@ fn broke_off(status: &Status) -> bool {
 fn message(status: &Status) -> String {
     match (status.message(), status.code()) {
         _ if closed_without_reply(status) => {
-            "the connection was closed; if the node uses TLS, pass its CA certificate with --ca; also check that this is \
-             its gRPC port (grpc.listen, 17389 by default), not its LDAP or HTTP port".to_owned()
+            "the connection was closed: the node may have stopped; if it uses TLS, pass its CA certificate with --ca; \
+             also check that this is its gRPC port (grpc.listen, 17389 by default), not its LDAP or HTTP port"
+                .to_owned()
         }
         _ if broke_off(status) => "the connection went silent (see --timeout)".to_owned(),
         _ if timed_out(status) => "the request timed out (see --timeout)".to_owned(),
