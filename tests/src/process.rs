@@ -170,6 +170,20 @@ impl Node {
         self.child = Some(child);
     }
 
+    /// Waits until the administrator can bind. Panics with the log if the node ends, or at `end`.
+    pub fn wait_ready(&mut self, end: Instant) {
+        loop {
+            if let Some(status) = self.child.as_mut().expect("a running node").try_wait().expect("waitable") {
+                panic!("{} ended: {status}\n{}", self.name, self.output());
+            }
+            if crate::client::Client::admin(self.ldap).is_ok() {
+                return;
+            }
+            assert!(Instant::now() < end, "{} is not ready\n{}", self.name, self.output());
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+
     /// Sends SIGKILL and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
@@ -396,19 +410,8 @@ impl ProcessCluster {
     /// Waits until the administrator can bind on every running node.
     pub fn wait_ready(&mut self, limit: Duration) {
         let end = Instant::now() + limit;
-        for i in 0..self.nodes.len() {
-            loop {
-                let node = &mut self.nodes[i];
-                let Some(child) = node.child.as_mut() else { break };
-                if let Some(status) = child.try_wait().expect("waitable") {
-                    panic!("{} ended: {status}\n{}", node.name, node.output());
-                }
-                if crate::client::Client::admin(node.ldap).is_ok() {
-                    break;
-                }
-                assert!(Instant::now() < end, "{} is not ready\n{}", node.name, node.output());
-                std::thread::sleep(Duration::from_millis(50));
-            }
+        for node in self.nodes.iter_mut().filter(|node| node.child.is_some()) {
+            node.wait_ready(end);
         }
     }
 

@@ -80,10 +80,7 @@ fn an_empty_node_installs_a_snapshot_while_eight_clients_write() {
         wiped.start();
         let end = Instant::now() + Duration::from_secs(900);
         // Wait until the node accepts binds, and then until it reaches the current commit index.
-        while Client::admin(wiped.ldap).is_err() {
-            assert!(Instant::now() < end, "it does not catch up\n{}", wiped.output());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        wiped.wait_ready(end);
         let reached = own(&serving[0], "commit");
         while own(&wiped, "applied") < reached {
             assert!(Instant::now() < end, "it does not catch up\n{}", wiped.output());

@@ -104,12 +104,8 @@ fn a_repair_asks_for_the_absent_member_that_would_break_a_tie() {
     assert!(advice.contains("bring back") && !advice.contains("backup"), "{advice}");
 
     cluster.nodes[1].start();
-    // `wait_ready` would also wait for the diverged node, which may refuse binds by now.
-    let until = Instant::now() + Duration::from_secs(30);
-    while Client::admin(cluster.nodes[1].ldap).is_err() {
-        assert!(Instant::now() < until, "the member has not come back\n{}", cluster.output());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    // Wait for this node only: the diverged one may refuse binds by now.
+    cluster.nodes[1].wait_ready(Instant::now() + Duration::from_secs(30));
     let told = cluster.nodes[0].admin_ok(&["verify", "--repair"]);
     assert_eq!(told.matches("same").count(), 3, "{told}");
     let dump = cluster.nodes[0].admin_ok(&["dump"]);
