@@ -106,6 +106,12 @@ pub trait Machine: Send + Sync + 'static {
     /// Returns whether so much data is dirty that the next checkpoint should start early.
     fn needs_checkpoint(&self) -> bool;
 
+    /// Returns roughly how large the current state is, and so how much a snapshot would transfer.
+    /// The leader prefers sending that much log to sending a snapshot.
+    fn size_bytes(&self) -> u64 {
+        0
+    }
+
     /// Returns whether the state can no longer be read or written.
     fn has_failed(&self) -> bool {
         false

@@ -24,6 +24,11 @@ fn own(node: &Node, field: &str) -> u64 {
         .unwrap_or_default()
 }
 
+fn answers_strict_reads(node: &Node) -> bool {
+    let request = search(SUFFIX, "(uid=nobody)").strict();
+    Client::admin(node.ldap).is_ok_and(|mut client| client.search(&request).is_ok_and(|found| found.outcome.code == 0))
+}
+
 /// Adds, modifies and deletes people until `stop` is set, and returns how many remain. Every
 /// operation must succeed.
 fn write(node: &Node, writer: usize, stop: &AtomicBool) -> usize {
@@ -79,10 +84,9 @@ fn an_empty_node_installs_a_snapshot_while_eight_clients_write() {
         let began = Instant::now();
         wiped.start();
         let end = Instant::now() + Duration::from_secs(900);
-        // Wait until the node accepts binds, and then until it reaches the current commit index.
+        // A node that lags accepts binds, but refuses strict reads.
         wiped.wait_ready(end);
-        let reached = own(&serving[0], "commit");
-        while own(&wiped, "applied") < reached {
+        while !answers_strict_reads(&wiped) {
             assert!(Instant::now() < end, "it does not catch up\n{}", wiped.output());
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -94,6 +98,7 @@ fn an_empty_node_installs_a_snapshot_while_eight_clients_write() {
     let mut client = Client::admin(wiped.ldap).expect("a ready node");
     let found = client.search(&search(SUFFIX, "(uid=w*-*)").attributes(&["1.1"]).strict()).expect("an answer").ok();
     assert_eq!(found.entries.len(), left);
+    assert_eq!(wiped.output().matches("receiving a snapshot").count(), 1, "{}", wiped.output());
 
     let mut nodes = serving;
     nodes.push(wiped);

@@ -16,8 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A generous bound. openraft normally registers a checkpoint within microseconds.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A slow follower or an outgoing snapshot pins the log, up to this multiple of
-/// `retain_log_bytes`. It must not fill the disk, so beyond that the follower gets a new snapshot.
+/// The multiple of `retain_log_bytes` that a follower may pin even if the state is small.
 const PINNED_LOG_FACTOR: u64 = 4;
 
 /// How often the last log index is sampled.
@@ -40,6 +39,16 @@ impl IndexSamples {
         }
         self.0.front().filter(|(at, _)| now - *at >= age).map(|(_, end)| *end)
     }
+}
+
+/// Returns how much log a slow follower or an outgoing snapshot may pin. The log must not fill the
+/// disk, so beyond that the follower gets a new snapshot.
+///
+/// A new snapshot helps only if it is smaller than the log that it replaces. With a lower limit,
+/// the entries that arrive during one snapshot could call for the next, for ever.
+fn pinned_bytes_max(retain_log_bytes: u64, state_bytes: u64, is_low_on_space: bool) -> u64 {
+    let floor = retain_log_bytes.saturating_mul(PINNED_LOG_FACTOR);
+    if is_low_on_space { floor } else { floor.max(state_bytes) }
 }
 
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, laggards: Laggards) {
@@ -77,9 +86,9 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, laggards: Laggar
 /// Returns whether the task should continue.
 async fn checkpoint(inner: &Inner, running: &Running, laggards: &Laggards, old: Option<u64>) -> bool {
     let machine = inner.machine.clone();
-    let result = running.blocking.run(move || machine.checkpoint().map(|()| machine.durable())).await;
-    let durable = match result {
-        Ok(durable) => durable,
+    let take = move || machine.checkpoint().map(|()| (machine.durable(), machine.size_bytes()));
+    let (durable, state_bytes) = match running.blocking.run(take).await {
+        Ok(taken) => taken,
         Err(error) => {
             // Never retry a failed sync. The retry could succeed although the data is lost.
             (inner.options.fatal.0)(&format!("the checkpoint failed: {error}"));
@@ -105,7 +114,7 @@ async fn checkpoint(inner: &Inner, running: &Running, laggards: &Laggards, old: 
     let limit = running.apply.pins.lowest().map_or(durable.index, |pinned| durable.index.min(pinned));
     let beyond = running.log.purge_boundary(limit, inner.options.retain_log_bytes);
     let old = old.and_then(|old| running.log.purge_boundary(limit.min(old), 0));
-    let pinned_bytes = inner.options.retain_log_bytes.saturating_mul(PINNED_LOG_FACTOR);
+    let pinned_bytes = pinned_bytes_max(inner.options.retain_log_bytes, state_bytes, (inner.options.short_of_room.0)());
     let too_much = running.log.purge_boundary(durable.index, pinned_bytes);
     if let Some(upto) = beyond.max(old).max(too_much) {
         tracing::debug!(upto, "purging the log");
@@ -137,6 +146,13 @@ async fn abandon_laggards(running: &Running, laggards: &Laggards, upto: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_follower_pins_as_much_log_as_a_snapshot_would_transfer_unless_the_disk_is_full() {
+        assert_eq!(pinned_bytes_max(10, 1, false), 40);
+        assert_eq!(pinned_bytes_max(10, 500, false), 500);
+        assert_eq!(pinned_bytes_max(10, 500, true), 40);
+    }
 
     #[test]
     fn entries_are_old_when_they_were_written_long_ago() {

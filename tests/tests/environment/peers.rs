@@ -1,5 +1,6 @@
 //! Slow and vanished peers and administrators.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -67,6 +68,46 @@ fn a_slow_follower_gets_a_snapshot_instead_of_pinning_the_log() {
     assert!(index(leader, "purged") > 0);
     proxy.throttle(None);
     cluster.equal_dumps();
+}
+
+#[test]
+fn a_snapshot_that_outlasts_the_retained_log_is_sent_only_once() {
+    const PHOTOS: usize = 40;
+    let (mut cluster, proxies) = proxied(SHORT_LOG);
+    let at = cluster.leader();
+    let (behind, other) = ((at + 1) % 3, (at + 2) % 3);
+    // Writes until the node has purged all that is committed now. Only writes cause checkpoints.
+    let purge = |node: &Node| {
+        let commit = index(node, "commit");
+        eventually(node, |node| {
+            write_kib(node, 100);
+            index(node, "purged") > commit
+        });
+    };
+    cluster.nodes[behind].kill();
+    // Random photos of 512 KiB keep the snapshot large even when it is compressed.
+    let mut client = Client::admin(cluster.nodes[at].ldap).unwrap();
+    let random = BuildHasherDefault::<DefaultHasher>::default();
+    for number in 0..PHOTOS {
+        let photo: String = (0..32 << 10).map(|part| format!("{:016x}", random.hash_one((number, part)))).collect();
+        let uid = format!("photo{number}");
+        client.add_person(SUFFIX, &uid).unwrap().ok();
+        client.modify(&dn(&uid), &[(Replace, "jpegPhoto", &[&photo])]).unwrap().ok();
+    }
+    purge(&cluster.nodes[at]);
+
+    proxies[behind].throttle(Some(300 << 10));
+    cluster.nodes[behind].start();
+    let snapshots = |node: &Node| node.output().matches("receiving a snapshot").count();
+    eventually(&cluster.nodes[behind], |node| snapshots(node) > 0);
+    // This is twice the log that `retain_log` alone would let the snapshot pin.
+    (0..16).for_each(|_| write_kib(&cluster.nodes[at], 512));
+    // Nothing pins the other follower's log, so it shows when the leader would have purged.
+    purge(&cluster.nodes[other]);
+    proxies[behind].throttle(None);
+    cluster.equal_dumps();
+    assert_eq!(snapshots(&cluster.nodes[behind]), 1, "{}", cluster.output());
+    purge(&cluster.nodes[at]);
 }
 
 #[test]
