@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::client::{Client, search};
+use crate::faulty_file::Rng;
 use crate::http;
 use crate::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
 
@@ -30,6 +31,11 @@ pub fn person(uid: &str, password: &str) -> String {
 /// "secret".
 pub fn people(count: usize) -> String {
     (0..count).fold(TOP.to_owned(), |ldif, n| ldif + &person(&format!("u{n}"), HASH))
+}
+
+/// Returns text that does not compress.
+pub fn noise(rng: &mut Rng, bytes: u64) -> String {
+    (0..bytes).map(|_| char::from(b'a' + rng.below(26) as u8)).collect()
 }
 
 pub fn single() -> ClusterOptions {

@@ -283,8 +283,7 @@ impl Machine for DirectoryMachine {
 
     fn size_bytes(&self) -> u64 {
         // Old versions do not count, or a view that stays open would raise the size without end.
-        let space = self.directory.store_stats().space;
-        space.used.saturating_sub(space.deferred) * bindery_store::BLOCK_BYTES as u64
+        self.directory.store_stats().live_bytes()
     }
 
     fn has_failed(&self) -> bool {

@@ -23,6 +23,11 @@ pub struct StoreStats {
 }
 
 impl StoreStats {
+    /// Returns the part of the file that holds the current version, without deferred blocks.
+    pub fn live_bytes(&self) -> u64 {
+        self.space.used.saturating_sub(self.space.deferred) * BLOCK_BYTES as u64
+    }
+
     pub(crate) fn gather(shared: &Shared) -> StoreStats {
         let space = shared.space.lock().counts();
         let cache = shared.cache.counts();

@@ -15,11 +15,12 @@ use bindery_tests::disk::SmallDisk;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
+use bindery_tests::support::noise;
 use bindery_tests::support::{dn, file, people};
 use rustix::process::Signal;
 
 use crate::network::{self, machines};
-use crate::registers::{Clients, Rounds, Totals, noise, read_entry};
+use crate::registers::{Clients, Rounds, Totals, read_entry};
 use crate::rig::{self, NODES, patiently, run, setting, sleep_ms};
 use crate::usage::{self, Usage};
 

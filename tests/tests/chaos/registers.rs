@@ -16,6 +16,7 @@ use std::{fmt, io};
 use bindery_tests::client::{Client, Entry, Outcome, search};
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{ProcessCluster, SUFFIX};
+use bindery_tests::support::noise;
 use bindery_wire::request::ChangeOperation::{Add, Delete, Replace};
 use parking_lot::{Condvar, Mutex};
 
@@ -172,11 +173,6 @@ impl Clients {
         self.record(node, register, Effect::Read(value_of(&entry)), began_us, Answer::Done);
         Ok(entry)
     }
-}
-
-/// Returns text that does not compress.
-pub fn noise(rng: &mut Rng, bytes: u64) -> String {
-    (0..bytes).map(|_| char::from(b'a' + rng.below(26) as u8)).collect()
 }
 
 /// Reads an entry that must exist, with a strict read. Fails if the node is unavailable.

@@ -1,12 +1,12 @@
 //! Slow and vanished peers and administrators.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
+use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{
     ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, free_port, signal,
 };
@@ -40,6 +40,14 @@ pub fn index(node: &Node, field: &str) -> u64 {
         serde_json::from_slice(&node.admin(&["status", "--local", "-o", "json"]).stdout).unwrap();
     let own = status["nodes"].as_array().unwrap().iter().find(|own| own["name"] == node.name.as_str());
     own.unwrap()[field].as_u64().unwrap_or_default()
+}
+
+/// Writes `kib` KiB at a time until the node has purged past `entry`. An idle node purges nothing.
+pub fn purge_past(node: &Node, entry: u64, kib: usize) {
+    eventually(node, |node| {
+        write_kib(node, kib);
+        index(node, "purged") > entry
+    });
 }
 
 fn proxied(extra: &str) -> (ProcessCluster, Vec<Proxy>) {
@@ -76,20 +84,13 @@ fn a_snapshot_that_outlasts_the_retained_log_is_sent_only_once() {
     let (mut cluster, proxies) = proxied(SHORT_LOG);
     let at = cluster.leader();
     let (behind, other) = ((at + 1) % 3, (at + 2) % 3);
-    // Writes until the node has purged all that is committed now. Only writes cause checkpoints.
-    let purge = |node: &Node| {
-        let commit = index(node, "commit");
-        eventually(node, |node| {
-            write_kib(node, 100);
-            index(node, "purged") > commit
-        });
-    };
+    let purge = |node: &Node| purge_past(node, index(node, "commit"), 100);
     cluster.nodes[behind].kill();
     // Random photos of 512 KiB keep the snapshot large even when it is compressed.
     let mut client = Client::admin(cluster.nodes[at].ldap).unwrap();
-    let random = BuildHasherDefault::<DefaultHasher>::default();
+    let mut rng = Rng::new(1);
     for number in 0..PHOTOS {
-        let photo: String = (0..32 << 10).map(|part| format!("{:016x}", random.hash_one((number, part)))).collect();
+        let photo = noise(&mut rng, 512 << 10);
         let uid = format!("photo{number}");
         client.add_person(SUFFIX, &uid).unwrap().ok();
         client.modify(&dn(&uid), &[(Replace, "jpegPhoto", &[&photo])]).unwrap().ok();

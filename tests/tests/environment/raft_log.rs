@@ -11,7 +11,7 @@ use bindery_proto::raft::{JoinRequest, Member};
 use bindery_raft::{Network, TcpNetwork};
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster};
 
-use crate::peers::{SHORT_LOG, index, is_small_run, write_kib};
+use crate::peers::{SHORT_LOG, index, is_small_run, purge_past, write_kib};
 use crate::support::*;
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -36,11 +36,7 @@ fn with_an_old_store(options: ClusterOptions, work: impl FnOnce(&Node)) -> Proce
 #[test]
 fn recovery_refuses_a_store_that_is_older_than_the_log() {
     let cluster = with_an_old_store(ClusterOptions { extra: SHORT_LOG.into(), ..single() }, |node| {
-        let loaded = index(node, "applied");
-        eventually(node, |node| {
-            write_kib(node, 400);
-            index(node, "purged") > loaded
-        });
+        purge_past(node, index(node, "applied"), 400);
     });
     let config = cluster.nodes[0].directory.join("bindery.toml");
     let output = bindery(&["recover", "--force-new-cluster", "--config"]).arg(config).output().unwrap();

@@ -151,8 +151,11 @@ impl Sources {
         }
 
         text.gauge("bindery_store_bytes", "Size of the store's file.", stats.file_bytes);
-        let used = space.used.saturating_sub(space.deferred) * block;
-        text.gauge("bindery_store_used_bytes", "Part of the store's file that holds the directory.", used);
+        text.gauge(
+            "bindery_store_used_bytes",
+            "Part of the store's file that holds the directory.",
+            stats.live_bytes(),
+        );
         let help = "Part of the store's file that readers of older versions still need.";
         text.gauge("bindery_store_deferred_bytes", help, space.deferred * block);
         text.counter("bindery_store_reads_total", "Read calls to the store's file.", io.reads);
