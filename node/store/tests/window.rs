@@ -194,3 +194,40 @@ fn a_loan_shrinks_a_dirty_cache_and_loses_nothing() {
     let view = store.view();
     (0..60_000u64).for_each(|i| assert_eq!(view.get_vec(TreeId(1), &i.to_be_bytes()).unwrap(), Some(value(i))));
 }
+
+/// The readers use a tenth of the cache, while the writer changes ten times what the cache holds.
+#[test]
+fn large_transactions_leave_the_pages_of_readers_in_the_cache() {
+    const HOT_LEAVES: u64 = 100;
+    const CHANGED_LEAVES: u64 = 10_000;
+    /// More keys than a leaf holds.
+    const STRIDE: u64 = 20;
+    let dir = tempfile::tempdir().unwrap();
+    let options = StoreOptions { arena_bytes: ARENA / 4, ..StoreOptions::default() };
+    let store = Store::open(Arc::new(OsFiles), &dir.path().join("store"), options).unwrap();
+    let (hot, changed) = (TreeId(1), TreeId(2));
+    let mut txn = store.begin();
+    for (tree, leaves) in [(changed, CHANGED_LEAVES), (hot, HOT_LEAVES)] {
+        for key in 0..leaves * STRIDE {
+            txn.put(tree, &key.to_be_bytes(), &[1; 200]).unwrap();
+        }
+    }
+    txn.commit(b"").unwrap();
+    store.checkpoint().unwrap();
+
+    let mut page_ins = 0;
+    for first in (0..CHANGED_LEAVES).step_by(1000) {
+        let (view, mut txn) = (store.view(), store.begin());
+        for leaf in first..first + 1000 {
+            for key in (leaf * STRIDE..).take(3).map(u64::to_be_bytes) {
+                assert!(txn.get(changed, &key, |_| ()).unwrap().is_some());
+                txn.put(changed, &key, &[2; 200]).unwrap();
+            }
+            let before = store.stats().cache.page_ins;
+            assert!(view.get(hot, &(leaf % HOT_LEAVES * STRIDE).to_be_bytes(), |_| ()).unwrap().is_some());
+            page_ins += store.stats().cache.page_ins - before;
+        }
+        txn.commit(b"").unwrap();
+    }
+    assert!(page_ins <= HOT_LEAVES, "{page_ins} of {CHANGED_LEAVES} reads missed the cache");
+}

@@ -103,6 +103,7 @@ impl TxnPages {
             return Err(error);
         }
         let copy = self.place(pointer.order, owned, page::restamp)?;
+        self.cache().supersede(pointer);
         self.freed.push(pointer);
         Ok(copy)
     }

@@ -12,6 +12,9 @@ use crate::error::StoreError;
 const EVICT_FRAMES: u32 = 16;
 /// Maximum number of dirty pages written per sweep.
 const WRITE_PAGES: usize = 64;
+/// The writer writes the cold, dirty pages of a sweep if it meets this many. If it always took clean
+/// pages instead, its own would fill the cache and push out those that readers need.
+const SKIPPED_PAGES: usize = 16;
 /// After visiting this many pages, a sweep evicts warm pages too.
 const SWEEP_PAGES: u32 = 4096;
 /// Descriptors that a scan visits in search of cold pages.
@@ -32,7 +35,7 @@ const RETIRED_SHARE: u32 = 32;
 enum Swept {
     /// Pages were unmapped.
     Dropped,
-    /// The only candidates are these dirty pages, which must be written first.
+    /// These dirty pages must be written, and can then be evicted.
     MustWrite(Vec<u32>),
     /// No page can be evicted.
     Nothing,
@@ -138,8 +141,8 @@ impl Cache {
         dropped > 0
     }
 
-    /// Advances the hand and evicts enough cold, clean pages for `order`. Collects cold, dirty
-    /// pages as a fallback.
+    /// Advances the hand and evicts enough cold, clean pages for `order`. Collects the cold, dirty
+    /// pages that it passes.
     fn sweep(&self, inner: &mut Inner, order: u8, claimant: Claimant<'_>) -> Swept {
         let wanted = EVICT_FRAMES.max(1 << order).min(self.frame_count / 8 + 1);
         let (mut dropped, mut seen) = (0, 0);
@@ -169,7 +172,8 @@ impl Cache {
                 dirty.push(frame);
             }
         }
-        if dropped > 0 {
+        let has_skipped_many = matches!(claimant, Claimant::Writer(_)) && dirty.len() >= SKIPPED_PAGES;
+        if dropped > 0 && !has_skipped_many {
             Swept::Dropped
         } else if !dirty.is_empty() {
             Swept::MustWrite(dirty)

@@ -17,6 +17,7 @@ use crate::aligned::AlignedBuffer;
 use crate::alloc::{Allocator, AllocatorKind, AllocatorStats};
 use crate::error::StoreError;
 use crate::layout::{MAX_ORDER, PagePtr};
+use crate::page::{self, PageKind};
 use crate::store_file::StoreFile;
 
 /// Pages larger than 1/n of the arena are never cached, so that even a small arena has several
@@ -260,8 +261,22 @@ impl Cache {
             inner.dirty_frames += 1 << pointer.order;
         }
         assert!(desc.pointer() == pointer, "block {} holds another page than the transaction's", pointer.block);
-        self.frequency(frame).touch();
-        Some(Owned::new(frame, pointer.order))
+        let owned = Owned::new(frame, pointer.order);
+        if page::kind(self.bytes(&owned)) == Some(PageKind::Inner) {
+            self.frequency(frame).touch();
+        } else {
+            // Sorted changes reach a leaf in one burst, which says nothing about its next use.
+            self.frequency(frame).set(0);
+        }
+        Some(owned)
+    }
+
+    /// Makes a page cold, because the writer has copied it. Readers that still use it warm it
+    /// again. A race with eviction can at worst cool another page.
+    pub fn supersede(&self, pointer: PagePtr) {
+        if let Some(frame) = self.table.find(pointer.block) {
+            self.frequency(frame).set(0);
+        }
     }
 
     /// Drops the cached page of a block that is about to be freed. Returns false if a write is in
