@@ -12,8 +12,8 @@ use crate::error::StoreError;
 const EVICT_FRAMES: u32 = 16;
 /// Maximum number of dirty pages written per sweep.
 const WRITE_PAGES: usize = 64;
-/// The writer writes the cold, dirty pages of a sweep if it meets this many. If it always took clean
-/// pages instead, its own would fill the cache and push out those that readers need.
+/// The writer writes the cold, dirty pages of a sweep if it meets this many. If it always took
+/// clean pages instead, its own would fill the cache and push out those that readers need.
 const SKIPPED_PAGES: usize = 16;
 /// After visiting this many pages, a sweep evicts warm pages too.
 const SWEEP_PAGES: u32 = 4096;
