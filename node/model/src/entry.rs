@@ -58,7 +58,7 @@ impl AttributeDescription {
 
     /// Formats the description with the type's primary name. Returns `None` for an unknown type.
     pub fn to_text(&self, schema: &Schema) -> Option<String> {
-        Some(format!("{}{}", schema.attribute_by_id(self.id)?.name(), self.options_text()))
+        Some([schema.attribute_by_id(self.id)?.name(), &self.options_text()].concat())
     }
 
     /// Returns the options as `;a;b`, or an empty string if there are none.

@@ -10,6 +10,7 @@
 //! * `admission` holds the checks that only `prepare` makes.
 //! * `assertion` and `unique` enforce the Assertion control and unique attributes.
 //! * `operational` and `password` maintain operational attributes and account state.
+//! * `needed` chooses the values that a modify decodes.
 //! * `modify_large` changes out-of-line attributes value by value.
 //!
 //! Refusal texts are replicated state and must not change within a feature level. See the
@@ -23,6 +24,7 @@ pub(crate) mod batch;
 pub(crate) mod context;
 mod deferral;
 pub(crate) mod modify_large;
+mod needed;
 pub(crate) mod new_entry;
 pub mod op;
 pub(crate) mod operational;

@@ -33,9 +33,18 @@ impl Maker {
 }
 
 impl Operational {
-    /// Returns whether every change of an entry sets this attribute.
+    /// Returns the attributes that every change of an entry sets.
+    pub(crate) fn always_changed(&self) -> impl Iterator<Item = AttrId> + use<> {
+        [self.entry_csn, self.modifiers_name, self.modify_timestamp].into_iter().flatten()
+    }
+
+    /// Returns the attributes whose values every modify reads.
+    pub(crate) fn always_read(&self) -> impl Iterator<Item = AttrId> + use<> {
+        [self.entry_uuid, self.structural_object_class].into_iter().flatten()
+    }
+
     pub(crate) fn changes_always(&self, id: AttrId) -> bool {
-        [self.entry_csn, self.modifiers_name, self.modify_timestamp].contains(&Some(id))
+        self.always_changed().any(|own| own == id)
     }
 
     pub(crate) fn uuid_and_csn(&self, entry: &Entry) -> (Vec<u8>, Vec<u8>) {

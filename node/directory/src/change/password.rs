@@ -78,6 +78,12 @@ pub(crate) fn replaced(schema: &Schema, context: &Context, entry: &mut Entry, ol
     }
 }
 
+/// Returns whether [`modified`] has anything to do after a change of these attributes.
+pub(crate) fn is_concerned(schema: &Schema, changed: &[AttrId]) -> bool {
+    let ids = ["userPassword", "pwdAccountLockedTime"].map(|name| schema.attribute_id(name.as_bytes()));
+    changed.iter().any(|id| ids.contains(&Some(*id)))
+}
+
 /// Updates the state of account `id` after a modify has turned `old` into `new`, and enforces its
 /// policy. The receiving node has already checked quality and history, which need the cleartext
 /// password.

@@ -85,8 +85,8 @@ impl Image {
                 false => entry.attributes.push(Attribute::new(description, [&own.removed[..], &own.added].concat())),
             }
         }
-        let (rdn, large, taken_in, bytes) = Default::default();
-        let loaded = Loaded { parent: record.entry_id, entry, rdn, large, taken_in, loans: Vec::new() };
+        let (rdn, undecoded, large, taken_in, bytes) = Default::default();
+        let loaded = Loaded { parent: record.entry_id, entry, undecoded, rdn, large, taken_in, loans: Vec::new() };
         Image { loaded, bytes, source: Source::Record, current_dn, gaps }.encoded(schema, record)
     }
 

@@ -18,6 +18,7 @@ mod incoming;
 mod index;
 mod lists;
 mod model;
+mod needed;
 mod out_of_line;
 mod relations;
 mod rename;

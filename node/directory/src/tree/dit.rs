@@ -7,11 +7,14 @@ use super::records::Records;
 use super::tables::{self, DN, ID2ENTRY, PARENT, ParentRecord, ROOT_ID};
 use crate::error::DirectoryError;
 use bindery_model::dn::NormDn;
-use bindery_model::entry_codec::StoredEntry;
+use bindery_model::entry_codec::{CodecError, StoredEntry};
 
 /// Bounds every walk towards the root, so that a corrupt store cannot cause an endless loop. It is
 /// far greater than the depth at which moving a subtree is refused.
 pub const DEPTH_MAX: usize = 100_000;
+
+/// Few DNs are longer than this.
+const USUAL_DN_BYTES: usize = 80;
 
 /// The result of looking up a DN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,24 +131,21 @@ pub fn is_within(records: &impl Records, id: u64, ancestor: u64) -> Result<bool,
 /// Returns the DN of `id` in its stored spelling, or `None` if the entry does not exist. Reads one
 /// entry per level.
 pub fn dn_text(records: &impl Records, id: u64) -> Result<Option<String>, DirectoryError> {
-    let mut text = String::new();
+    let mut text = String::with_capacity(USUAL_DN_BYTES);
     let mut at = id;
     for _ in 0..=DEPTH_MAX {
         if at == ROOT_ID {
             return Ok(Some(text));
         }
         let step = records.record(ID2ENTRY, &tables::id_key(at), |bytes| {
-            StoredEntry::name(bytes).map(|(parent, rdn)| (parent, rdn.to_owned()))
+            let (parent, rdn) = StoredEntry::name(bytes)?;
+            text.extend([if text.is_empty() { "" } else { "," }, rdn]);
+            Ok::<_, CodecError>(parent)
         })?;
         let Some(step) = step else {
             return Ok(None);
         };
-        let (parent, rdn) = step.map_err(|error| DirectoryError::inconsistent(format!("entry {at}: {error}")))?;
-        if !text.is_empty() {
-            text.push(',');
-        }
-        text.push_str(&rdn);
-        at = parent;
+        at = step.map_err(|error| DirectoryError::inconsistent(format!("entry {at}: {error}")))?;
     }
     Err(DirectoryError::inconsistent(format!("entry {id} is deeper than {DEPTH_MAX} levels")))
 }

@@ -49,6 +49,12 @@ pub(crate) fn comes_back(size: OutOfLine) -> bool {
     size.count <= REINLINE_COUNT && size.bytes <= REINLINE_BYTES
 }
 
+/// Returns whether an inline attribute is so small that [`choose`] would leave it there.
+pub(crate) fn is_small(attribute: &StoredAttribute<'_>) -> bool {
+    let bytes = attribute.values_bytes();
+    bytes <= COUNT_MAX || bytes <= BYTES_MAX && attribute.values().nth(COUNT_MAX).is_none()
+}
+
 /// Chooses the attributes to store out of line. Attributes of the RDN always stay inline, because
 /// a rename reads them.
 pub(crate) fn choose<V: AsRef<[u8]>>(attributes: &[Attribute<V>], rdn: &str, schema: &Schema) -> Vec<Large> {

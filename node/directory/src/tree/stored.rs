@@ -7,8 +7,8 @@ use super::tables::{self, ID2ENTRY};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use bindery_model::entry::{Attribute, AttributeDescription, Entry};
 use bindery_model::entry_codec;
-use bindery_model::entry_codec::StoredEntry;
-use bindery_model::schema::Schema;
+use bindery_model::entry_codec::{StoredEntry, Undecoded};
+use bindery_model::schema::{AttrId, Schema};
 use bindery_store::Loan;
 use std::sync::Arc;
 
@@ -19,6 +19,8 @@ pub(crate) struct Loaded {
     pub(crate) rdn: String,
     /// All attributes except those in `large`.
     pub(crate) entry: Entry,
+    /// The values of the attributes that [`load_partly`] has left empty in `entry`.
+    pub(crate) undecoded: Undecoded,
     /// The out-of-line attributes whose values have not been read.
     pub(crate) large: Vec<Large>,
     /// The out-of-line attributes whose values have been read into `entry`.
@@ -29,12 +31,35 @@ pub(crate) struct Loaded {
 
 /// Reads entry `id`, which must exist, without its out-of-line values.
 pub(crate) fn load(records: &impl Records, id: u64) -> Result<Loaded, DirectoryError> {
+    load_with(records, id, |stored| (stored.to_entry(), Undecoded::default()))
+}
+
+/// Works like [`load`], but may leave out the values of the types for which `is_read` is false.
+pub(crate) fn load_partly(
+    records: &impl Records,
+    id: u64,
+    is_read: impl Fn(AttrId) -> bool,
+) -> Result<Loaded, DirectoryError> {
+    load_with(records, id, |stored| match stored.has_out_of_line() {
+        // At low feature levels, a modify checks all values of such an entry.
+        true => (stored.to_entry(), Undecoded::default()),
+        false => stored.to_entry_partly(|own| !is_read(own.id()) && out_of_line::is_small(own)),
+    })
+}
+
+fn load_with(
+    records: &impl Records,
+    id: u64,
+    decode: impl Fn(&StoredEntry<'_>) -> (Entry, Undecoded),
+) -> Result<Loaded, DirectoryError> {
     let loaded = records.record(ID2ENTRY, &tables::id_key(id), |bytes| {
         let stored = StoredEntry::parse(bytes).map_err(|error| error.to_string())?;
+        let (entry, undecoded) = decode(&stored);
         Ok::<_, String>(Loaded {
             parent: stored.parent(),
             rdn: stored.rdn().to_owned(),
-            entry: stored.to_entry(),
+            entry,
+            undecoded,
             large: stored.out_of_line().map(|(attribute, size)| (attribute.description(), size)).collect(),
             taken_in: Vec::new(),
             loans: Vec::new(),
@@ -93,16 +118,27 @@ pub(crate) fn encode_entry<V: AsRef<[u8]> + Clone>(
     entry: &Entry<V>,
     kept: &[Large],
 ) -> Result<Encoded, OpError> {
+    encode_partly(schema, parent, rdn, (entry, &Undecoded::default()), kept)
+}
+
+/// Works like [`encode_entry`] for an entry that comes from [`load_partly`].
+pub(crate) fn encode_partly<V: AsRef<[u8]> + Clone>(
+    schema: &Schema,
+    parent: u64,
+    rdn: &str,
+    (entry, undecoded): (&Entry<V>, &Undecoded),
+    kept: &[Large],
+) -> Result<Encoded, OpError> {
     let refuse = |error: entry_codec::CodecError| OpError::new(OpErrorKind::AdminLimitExceeded, error.to_string());
     let chosen = out_of_line::choose(&entry.attributes, rdn, schema);
     if chosen.is_empty() {
-        let bytes = entry_codec::encode(parent, rdn, entry, kept, schema).map_err(refuse)?;
+        let bytes = entry_codec::encode_partly(parent, rdn, (entry, undecoded), kept, schema).map_err(refuse)?;
         return Ok(Encoded { bytes, outward: Vec::new() });
     }
     let goes = |attribute: &&Attribute<V>| !chosen.iter().any(|(description, _)| *description == attribute.description);
     let rest = Entry { attributes: entry.attributes.iter().filter(goes).cloned().collect() };
     let large: Vec<Large> = kept.iter().chain(&chosen).cloned().collect();
-    let bytes = entry_codec::encode(parent, rdn, &rest, &large, schema).map_err(refuse)?;
+    let bytes = entry_codec::encode_partly(parent, rdn, (&rest, undecoded), &large, schema).map_err(refuse)?;
     Ok(Encoded { bytes, outward: chosen.into_iter().map(|(description, _)| description).collect() })
 }
 

@@ -1,14 +1,17 @@
 //! Encodes an entry for storage.
 
 use super::ber::{element_bytes, put_value};
+use super::stored::{Rows, StoredAttribute, Undecoded};
 use super::varint::{counted_bytes, put_counted, put_varint, varint_bytes};
 use super::{CodecError, MAX_ENTRY_BYTES, OutOfLine, VERSION};
-use crate::entry::{AttributeDescription, Entry};
+use crate::entry::{Attribute, AttributeDescription, Entry};
 use crate::schema::{AttributeGroup, Schema};
 
 /// The values of one attribute to write.
 enum RowValues<'a, V> {
     Inline(&'a [V]),
+    /// Inline, and already in their wire encoding.
+    Encoded(&'a [u8]),
     OutOfLine(OutOfLine),
 }
 
@@ -27,6 +30,7 @@ impl<'a, V: AsRef<[u8]>> Row<'a, V> {
         let options_bytes = description.options.iter().map(|option| 1 + option.len()).sum();
         let values_bytes = match values {
             RowValues::Inline(values) => values.iter().map(|value| element_bytes(value.as_ref().len())).sum(),
+            RowValues::Encoded(values) => values.len(),
             RowValues::OutOfLine(_) => 0,
         };
         Self { place, description, values, options_bytes, values_bytes }
@@ -40,7 +44,7 @@ impl<'a, V: AsRef<[u8]>> Row<'a, V> {
     fn bytes(&self) -> usize {
         let options = if self.options_bytes > 0 { counted_bytes(self.options_bytes) } else { 0 };
         let out_of_line = match self.values {
-            RowValues::Inline(_) => 0,
+            RowValues::Inline(_) | RowValues::Encoded(_) => 0,
             RowValues::OutOfLine(OutOfLine { count, bytes }) => varint_bytes(count) + varint_bytes(bytes),
         };
         varint_bytes(self.tag()) + options + counted_bytes(self.values_bytes) + out_of_line
@@ -58,6 +62,7 @@ impl<'a, V: AsRef<[u8]>> Row<'a, V> {
         put_varint(self.values_bytes as u64, out);
         match self.values {
             RowValues::Inline(values) => values.iter().for_each(|value| put_value(value.as_ref(), out)),
+            RowValues::Encoded(values) => out.extend_from_slice(values),
             RowValues::OutOfLine(OutOfLine { count, bytes }) => {
                 put_varint(count, out);
                 put_varint(bytes, out);
@@ -80,10 +85,33 @@ pub fn encode<V: AsRef<[u8]>>(
     out_of_line: &[(AttributeDescription, OutOfLine)],
     schema: &Schema,
 ) -> Result<Vec<u8>, CodecError> {
-    let inline = entry.attributes.iter().filter(|attribute| !attribute.values.is_empty());
-    let parts = inline
-        .map(|attribute| (&attribute.description, RowValues::Inline(&attribute.values)))
-        .chain(out_of_line.iter().map(|(description, large)| (description, RowValues::OutOfLine(*large))));
+    encode_partly(parent, rdn, (entry, &Undecoded::default()), out_of_line, schema)
+}
+
+/// Works like [`encode`], but an attribute without values gets those that `undecoded` has for it.
+///
+/// # Errors
+/// See [`encode`].
+pub fn encode_partly<V: AsRef<[u8]>>(
+    parent: u64,
+    rdn: &str,
+    (entry, undecoded): (&Entry<V>, &Undecoded),
+    out_of_line: &[(AttributeDescription, OutOfLine)],
+    schema: &Schema,
+) -> Result<Vec<u8>, CodecError> {
+    let all = Rows { rest: &undecoded.rows };
+    let mut later = all.clone();
+    let inline = entry.attributes.iter().filter_map(|Attribute { description, values }| {
+        if !values.is_empty() {
+            return Some((description, RowValues::Inline(values)));
+        }
+        let is_own = |row: &StoredAttribute<'_>| row.id == description.id && description.options.is_empty();
+        // The attributes usually keep their order.
+        let row = later.find(is_own).or_else(|| all.clone().find(is_own))?;
+        Some((description, RowValues::Encoded(row.values)))
+    });
+    let parts =
+        inline.chain(out_of_line.iter().map(|(description, large)| (description, RowValues::OutOfLine(*large))));
     let mut rows = Vec::with_capacity(entry.attributes.len() + out_of_line.len());
     let (mut user_bytes, mut operational_bytes) = (0, 0);
     for (description, values) in parts {

@@ -37,8 +37,8 @@ mod templates;
 mod varint;
 
 pub use ber::{element_bytes, put_partial_attribute, put_value};
-pub use encode::encode;
-pub use stored::{Rows, StoredAttribute, StoredEntry, Values};
+pub use encode::{encode, encode_partly};
+pub use stored::{Rows, StoredAttribute, StoredEntry, Undecoded, Values};
 pub use templates::Templates;
 
 use crate::schema::AttrId;

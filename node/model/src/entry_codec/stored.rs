@@ -8,6 +8,8 @@ use crate::schema::AttrId;
 
 /// Spare capacity for attributes that a modification adds to a decoded entry.
 const SPARE_ATTRIBUTES: usize = 2;
+/// Few entries have more attributes than this.
+const USUAL_ATTRIBUTES: usize = 48;
 
 /// A view of a stored entry. Parsing validates the row boundaries. Values are decoded on demand,
 /// with bounds checks.
@@ -28,6 +30,12 @@ pub struct StoredAttribute<'a> {
     pub(super) values: &'a [u8],
     /// Set if `values` is empty.
     pub(super) out_of_line: Option<OutOfLine>,
+}
+
+/// The rows that [`StoredEntry::to_entry_partly`] has skipped.
+#[derive(Debug, Clone, Default)]
+pub struct Undecoded {
+    pub(super) rows: Vec<u8>,
 }
 
 /// The values of one attribute, in stored order.
@@ -121,12 +129,27 @@ impl<'a> StoredEntry<'a> {
         let inline = self.attributes().filter(|attribute| attribute.out_of_line.is_none());
         // Counting first is cheaper than growing the vectors.
         let mut attributes = Vec::with_capacity(inline.clone().count() + SPARE_ATTRIBUTES);
-        for attribute in inline {
-            let mut values = Vec::with_capacity(attribute.values().count());
-            values.extend(attribute.values().map(<[u8]>::to_vec));
-            attributes.push(Attribute::new(attribute.description(), values));
-        }
+        attributes.extend(inline.map(|attribute| attribute.decode()));
         Entry { attributes }
+    }
+
+    /// Works like [`StoredEntry::to_entry`], but lists the attributes that `skips` selects without
+    /// their values. Attributes with options are always decoded.
+    pub fn to_entry_partly(&self, skips: impl Fn(&StoredAttribute<'a>) -> bool) -> (Entry, Undecoded) {
+        let mut attributes = Vec::with_capacity(USUAL_ATTRIBUTES);
+        let (mut rows, mut undecoded) = (Rows { rest: self.rows }, Vec::with_capacity(self.rows.len()));
+        while let (rest, Some(attribute)) = (rows.rest, rows.next()) {
+            if attribute.out_of_line.is_some() {
+                continue;
+            }
+            if attribute.options.is_empty() && skips(&attribute) {
+                undecoded.extend_from_slice(&rest[..rest.len() - rows.rest.len()]);
+                attributes.push(Attribute::new(attribute.description(), Vec::new()));
+            } else {
+                attributes.push(attribute.decode());
+            }
+        }
+        (Entry { attributes }, Undecoded { rows: undecoded })
     }
 
     /// Returns whether any attribute has its values stored separately.
@@ -136,7 +159,8 @@ impl<'a> StoredEntry<'a> {
 
     /// Returns the attributes whose values are stored separately.
     pub fn out_of_line(&self) -> impl Iterator<Item = (StoredAttribute<'a>, OutOfLine)> + Clone + use<'a> {
-        self.attributes().filter_map(|attribute| Some((attribute, attribute.out_of_line?)))
+        let rows = Rows { rest: if self.has_out_of_line { self.rows } else { &[] } };
+        rows.filter_map(|attribute| Some((attribute, attribute.out_of_line?)))
     }
 
     /// Overwrites `out` with a copy of an encoded entry that has a new parent. The RDN and the
@@ -245,6 +269,17 @@ impl<'a> StoredAttribute<'a> {
             [] => AttributeDescription::plain(self.id),
             _ => AttributeDescription { id: self.id, options: self.options().map(str::to_owned).collect() },
         }
+    }
+
+    fn decode(&self) -> Attribute {
+        let mut values = Vec::with_capacity(self.values().count());
+        values.extend(self.values().map(<[u8]>::to_vec));
+        Attribute::new(self.description(), values)
+    }
+
+    /// Returns the size of the inline values on the wire.
+    pub fn values_bytes(&self) -> usize {
+        self.values.len()
     }
 
     /// Returns the count and size of the values if they are stored separately.

@@ -170,7 +170,7 @@ fn walk(bytes: &[u8]) {
         attribute.put_ber("name", &mut Vec::new());
         let _ = stored.attribute(attribute.id()).count();
     }
-    let _ = (stored.to_entry(), StoredEntry::moved(bytes, 1, &mut Vec::new()));
+    let _ = (stored.to_entry(), stored.to_entry_partly(|_| true), StoredEntry::moved(bytes, 1, &mut Vec::new()));
     let _ = (stored.user_attributes().count(), stored.operational_attributes().count());
 }
 
@@ -190,6 +190,13 @@ proptest! {
         prop_assert_eq!(stored.check(), Ok(()));
         entry.arrange(schema);
         prop_assert_eq!(stored.to_entry(), entry);
+        let (mut part, undecoded) = stored.to_entry_partly(|own| parent >> (own.id().0 % 64) & 1 == 1);
+        prop_assert_eq!(&encode_partly(parent, &rdn, (&part, &undecoded), &[], schema).unwrap(), &bytes);
+        let mut whole = stored.to_entry();
+        part.attributes.reverse();
+        whole.attributes.reverse();
+        let reversed = encode_partly(parent, &rdn, (&part, &undecoded), &[], schema);
+        prop_assert_eq!(reversed, encode(parent, &rdn, &whole, &[], schema));
         prop_assert_eq!((stored.parent(), stored.rdn()), (parent, &*rdn));
     }
 

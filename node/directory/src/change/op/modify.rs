@@ -5,6 +5,7 @@ use crate::change::admission;
 use crate::change::allocation::Allocation;
 use crate::change::batch::{self, Batch};
 use crate::change::context::Context;
+use crate::change::needed;
 use crate::change::password;
 use crate::change::rewrite::Rewrite;
 use crate::change::unique::{Claims, Judged};
@@ -14,7 +15,6 @@ use crate::error::{OpError, OpErrorKind, Stop};
 use crate::state::view::ReadView;
 use crate::tree::description::{attribute_type, parse_description};
 use crate::tree::name::Name;
-use crate::tree::stored::{self};
 use bindery_model::entry::AttributeDescription;
 use bindery_model::modify::{Leniency, ModOp, Modification};
 use bindery_model::schema::Schema;
@@ -112,7 +112,7 @@ fn apply_to(batch: &mut Batch, context: &Context, name: &Name, changes: Vec<Chan
         .relaxed
         .then(|| (Table::clone(&rights), list.iter().map(|step| step.description.clone()).collect::<Vec<_>>()));
     drop(rights);
-    let loaded = stored::load(&batch.txn, id)?;
+    let loaded = needed::load(batch, context, (id, name), &list)?;
     let allocation = Allocation::for_modify(batch, &mut list, &loaded.entry)?;
     let mut rewrite = Rewrite::decide(batch, id, loaded, list, context.leniency)?;
     if let Some((rights, given)) = relaxed {

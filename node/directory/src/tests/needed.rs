@@ -1,0 +1,86 @@
+//! Tests that a modify has the same result whether it decodes some values or all.
+
+use super::unique::make_unique;
+use super::*;
+use crate::command::ChangeKind::{Add, Delete, Replace};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+const PEOPLE: [&str; 3] = ["cn=a,dc=example,dc=com", "uid=b,dc=example,dc=com", "cn=a+sn=b,dc=example,dc=com"];
+/// Subtypes of the indexed `name`, a unique attribute and its filter, and some that nothing reads.
+const ATTRIBUTES: [&str; 12] = [
+    "cn",
+    "cn;lang-fr",
+    "sn",
+    "title",
+    "uid",
+    "mail",
+    "employeeType",
+    "roomNumber",
+    "description",
+    "carLicense",
+    "userPassword",
+    "objectClass",
+];
+const VALUES: [&str; 5] = ["a", "A", "b", "c", "extensibleObject"];
+/// So many steps make a modify decode every value. None of them changes anything.
+const PADDING: [(ChangeKind, &str, &[&str]); 20] = [(Replace, "pager", &[]); 20];
+
+fn three_people() -> Node {
+    let mut node = Node::raised();
+    make_unique(&mut node, "ldap:///?mail?sub?(&(employeeType=a)(roomNumber=b))").unwrap();
+    for dn in PEOPLE {
+        let mut attributes = vec![("objectClass", &["inetOrgPerson"][..]), ("roomNumber", &["b"])];
+        attributes.extend(["cn", "sn", "title", "mail", "description", "carLicense"].map(|name| (name, &["a"][..])));
+        node.add(dn, &attributes).unwrap();
+    }
+    node
+}
+
+#[test]
+fn undecoded_values_are_written_back_unchanged() {
+    let node = three_people();
+    let (view, id) = (node.view(), node.id(PEOPLE[0]).unwrap());
+    let mail = view.schema().attribute_id(b"mail").unwrap();
+    let loaded = stored::load_partly(view.store(), id, |own| own == mail).unwrap();
+    let decoded = loaded.entry.attributes.iter().filter(|own| !own.values.is_empty());
+    assert_eq!(decoded.map(|own| own.description.id).collect::<Vec<_>>(), [mail]);
+    let encoded =
+        stored::encode_partly(view.schema(), loaded.parent, &loaded.rdn, (&loaded.entry, &loaded.undecoded), &[]);
+    assert_eq!(Some(encoded.unwrap().bytes), view.store().get_vec(ID2ENTRY, &tables::id_key(id)).unwrap());
+}
+
+/// The values of an RDN stay inline however many they are. Encoding must see them to decide that.
+#[test]
+fn a_large_inline_attribute_is_always_decoded() {
+    let mut node = three_people();
+    let many: Vec<String> = (0..300).map(|number| number.to_string()).collect();
+    node.modify(PEOPLE[1], &[(Add, "uid", &strs(&many))]).unwrap();
+    let (view, id) = (node.view(), node.id(PEOPLE[1]).unwrap());
+    let uid = view.schema().attribute_id(b"uid").unwrap();
+    assert_eq!(stored::load_partly(view.store(), id, |_| false).unwrap().entry.values_of(uid).count(), 301);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn replies_and_records_are_those_of_a_modify_that_decodes_everything(modifies in proptest::collection::vec(
+        (select(&PEOPLE[..]), proptest::collection::vec(
+            (select(&[Add, Delete, Replace, Replace][..]), select(&ATTRIBUTES[..]),
+             proptest::collection::vec(select(&VALUES[..]), 0..3)),
+            1..3)),
+        150,
+    )) {
+        let (mut partly, mut wholly) = (three_people(), three_people());
+        // The second person must be refused the first one's address.
+        let enter = [(Replace, "employeeType", vec!["a"])];
+        for (dn, steps) in PEOPLE.map(|dn| (dn, enter.to_vec())).into_iter().chain(modifies) {
+            let steps: Vec<_> = steps.iter().map(|(kind, name, values)| (*kind, *name, &values[..])).collect();
+            let padded = [&steps[..], &PADDING].concat();
+            prop_assert_eq!(partly.modify(dn, &steps), wholly.modify(dn, &padded), "{}: {:?}", dn, steps);
+        }
+        prop_assert!(dump(&partly.settled()) == dump(&wholly.settled()));
+        partly.check();
+    }
+}
