@@ -14,6 +14,7 @@
 #[cfg(test)]
 extern crate self as bindery_raft;
 
+mod answers;
 mod blocking;
 mod clock;
 mod cluster;

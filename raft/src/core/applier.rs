@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use super::apply::{ApplyState, committed};
+use crate::answers;
 use crate::blocking::BlockingCalls;
 use crate::errands::Shortcut;
 use crate::machine::MachineError;
@@ -189,7 +190,8 @@ impl ApplyState {
     /// Applies `batch` and sends the replies.
     fn apply(&self, batch: Batch) -> Result<(), MachineError> {
         let Some(last) = batch.last_index() else { return Ok(()) };
-        let (mut entries, mut responders) = (Vec::with_capacity(batch.entries.len()), Vec::new());
+        let count = batch.entries.len();
+        let (mut entries, mut responders) = (Vec::with_capacity(count), Vec::with_capacity(count));
         let (mut time_us, mut bytes) = (0, 0u64);
         for (entry, responder) in batch.entries {
             if let EntryPayload::Normal(command) = &entry.payload {
@@ -206,11 +208,13 @@ impl ApplyState {
         self.newest_time_us.fetch_max(time_us, Ordering::Relaxed);
         self.applied_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.applied.advance(last);
-        for (responder, reply) in responders.into_iter().zip(replies) {
-            if let Some(responder) = responder {
-                responder.send(Reply(reply));
+        answers::together(|| {
+            for (responder, reply) in responders.into_iter().zip(replies) {
+                if let Some(responder) = responder {
+                    responder.send(Reply(reply));
+                }
             }
-        }
+        });
         Ok(())
     }
 }

@@ -58,10 +58,10 @@ impl Receiver {
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
-    use tokio::sync::oneshot;
     use tokio::time::Duration;
 
     use super::*;
+    use crate::answers;
 
     #[tokio::test]
     async fn the_reader_sleeps_until_the_last_proposal_that_it_wants() {
@@ -70,7 +70,7 @@ mod tests {
         let mut waiting = std::pin::pin!(receiver.wait_for(3, later));
         for _ in 0..3 {
             assert!(waiting.as_mut().now_or_never().is_none());
-            sender.send(Proposal { payload: "x".into(), deadline: later, answer: oneshot::channel().0 }).await;
+            sender.send(Proposal { payload: "x".into(), deadline: later, answer: answers::channel().0 }).await;
         }
         assert!(waiting.now_or_never().is_some());
         assert!(receiver.wait_for(3, later).now_or_never().is_some());

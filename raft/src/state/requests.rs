@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::shown::ReadPoint;
+use crate::answers::Answer;
 use crate::error::BarrierError;
 use crate::position::LogPosition;
 
@@ -20,7 +21,7 @@ pub(crate) struct Proposal {
     pub payload: Bytes,
     /// When the caller stops waiting.
     pub deadline: Instant,
-    pub answer: oneshot::Sender<Attempt>,
+    pub answer: Answer<Attempt>,
 }
 
 /// The outcome of one attempt to propose a command.

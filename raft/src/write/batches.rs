@@ -92,11 +92,12 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
+    use crate::answers;
     use crate::state::proposals::{self, Sender};
     use crate::state::requests::Attempt;
 
     fn propose(queue: &Sender) -> oneshot::Receiver<Attempt> {
-        let (answer, answered) = oneshot::channel();
+        let (answer, answered) = answers::channel();
         let sent = queue.send(Proposal { payload: "x".into(), deadline: Instant::now(), answer });
         assert!(tokio::task::unconstrained(sent).now_or_never().is_some());
         answered

@@ -68,9 +68,7 @@ impl Inner {
         }
         .into_iter();
         for answer in answers {
-            let lost = || Attempt::Unknown("the leader did not answer".into());
-            // The caller may have timed out.
-            let _ = answer.send(attempts.next().unwrap_or_else(lost));
+            answer.send(attempts.next().unwrap_or_else(|| Attempt::Unknown("the leader did not answer".into())));
         }
     }
 

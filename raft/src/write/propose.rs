@@ -4,9 +4,9 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant};
 
+use crate::answers;
 use crate::codec::MAX_COMMAND_BYTES;
 use crate::error::ProposeError;
 use crate::state::inner::{Inner, Phase};
@@ -130,7 +130,7 @@ impl Inner {
 
 /// Queues a command for the proposer or the forwarder, and waits for the outcome.
 pub(crate) async fn submit(to: &Sender, payload: Bytes, deadline: Instant) -> Attempt {
-    let (answer, answered) = oneshot::channel();
+    let (answer, answered) = answers::channel();
     let submitted = async {
         to.send(Proposal { payload, deadline, answer }).await;
         answered.await.ok()

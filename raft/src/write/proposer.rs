@@ -30,7 +30,7 @@ async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: Receiver) {
 async fn submit(inner: &Inner, running: &Running, batch: Vec<Proposal>) {
     if let Some(why) = running.clocks.objection() {
         for proposal in batch {
-            let _ = proposal.answer.send(Attempt::NotApplied(why.clone()));
+            proposal.answer.send(Attempt::NotApplied(why.clone()));
         }
         return;
     }
@@ -38,8 +38,7 @@ async fn submit(inner: &Inner, running: &Running, batch: Vec<Proposal>) {
     let mut random = vec![[0; 16]; batch.len()];
     inner.randomness.fill(random.as_flattened_mut());
     for (Proposal { payload, answer, .. }, random) in batch.into_iter().zip(random) {
-        // The caller may have timed out.
-        let callback = Callback(Box::new(move |result| drop(answer.send(attempt(result)))));
+        let callback = Callback(Box::new(move |result| answer.send(attempt(result))));
         // A core that has ended drops the callback, and the caller takes the outcome as unknown.
         let _ = running.raft.client_write_ff(running.stamp(payload, &*inner.clock, random), Some(callback)).await;
     }

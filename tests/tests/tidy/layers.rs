@@ -90,7 +90,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "raft",
         &[
-            "blocking clock errands error files network position runtime",
+            "answers blocking clock errands error files network position runtime",
             "options status types",
             "codec freshness machine metrics",
             "core log",
