@@ -3,7 +3,7 @@
 //! Waking a task of a single-threaded runtime from outside always takes a system call. The woken
 //! thread may also preempt the one that answers, and would do so again for every answer.
 
-use std::cell::RefCell;
+use std::cell::Cell;
 
 use rustix::thread::sched_getcpu;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -25,7 +25,7 @@ struct Parcel {
 
 thread_local! {
     /// `Some` during [`together`].
-    static HELD: RefCell<Option<Vec<Parcel>>> = const { RefCell::new(None) };
+    static HELD: Cell<Option<Vec<Parcel>>> = const { Cell::new(None) };
 }
 
 /// The sending half of a channel for one answer.
@@ -52,14 +52,13 @@ impl<T: Send + 'static> Answer<T> {
     pub fn send(self, value: T) {
         let Answer { sender, home } = self;
         let deliver = move || drop(sender.send(value));
-        let Some(home) = home.filter(|_| HELD.with_borrow(Option::is_some)) else { return deliver() };
-        HELD.with_borrow_mut(|held| {
-            let parcels = held.get_or_insert_default();
-            match parcels.iter_mut().find(|own| own.home.runtime.id() == home.runtime.id()) {
-                Some(parcel) => parcel.deliveries.push(Box::new(deliver)),
-                None => parcels.push(Parcel { home, deliveries: vec![Box::new(deliver)] }),
-            }
-        });
+        let Some(home) = home else { return deliver() };
+        let Some(mut parcels) = HELD.take() else { return deliver() };
+        match parcels.iter_mut().find(|own| own.home.runtime.id() == home.runtime.id()) {
+            Some(parcel) => parcel.deliveries.push(Box::new(deliver)),
+            None => parcels.push(Parcel { home, deliveries: vec![Box::new(deliver)] }),
+        }
+        HELD.set(Some(parcels));
     }
 }
 
