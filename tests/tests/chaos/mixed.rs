@@ -15,8 +15,7 @@ use bindery_tests::disk::SmallDisk;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
-use bindery_tests::support::noise;
-use bindery_tests::support::{dn, file, people};
+use bindery_tests::support::{dn, file, noise, people};
 use rustix::process::Signal;
 
 use crate::network::{self, machines};
