@@ -24,7 +24,7 @@ pub(crate) mod batch;
 pub(crate) mod context;
 mod deferral;
 pub(crate) mod modify_large;
-mod needed;
+pub(crate) mod needed;
 pub(crate) mod new_entry;
 pub mod op;
 pub(crate) mod operational;

@@ -16,7 +16,7 @@ use bindery_model::schema::AttrId;
 use smallvec::SmallVec;
 
 /// A modify with more steps gains little, and would make the list of its attributes slow.
-const STEPS_MAX: usize = 16;
+pub(crate) const STEPS_MAX: usize = 16;
 
 /// Loads an entry with the values that `steps` and their checks need.
 pub(super) fn load(

@@ -95,6 +95,10 @@ pub(crate) fn modified(
     changed: &[AttrId],
 ) -> Result<(), Stop> {
     let schema = &*batch.config.schema;
+    // A modify decodes the account's state only if it is concerned.
+    if !is_concerned(schema, changed) {
+        return Ok(());
+    }
     let touched = |name: &str| {
         let id = schema.attribute_id(name.as_bytes());
         id.filter(|id| changed.contains(id))

@@ -2,6 +2,7 @@
 
 use super::unique::make_unique;
 use super::*;
+use crate::change::needed::STEPS_MAX;
 use crate::command::ChangeKind::{Add, Delete, Replace};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -23,8 +24,8 @@ const ATTRIBUTES: [&str; 12] = [
     "objectClass",
 ];
 const VALUES: [&str; 5] = ["a", "A", "b", "c", "extensibleObject"];
-/// So many steps make a modify decode every value. None of them changes anything.
-const PADDING: [(ChangeKind, &str, &[&str]); 20] = [(Replace, "pager", &[]); 20];
+/// After one real step, these make a modify decode every value. None of them changes anything.
+const PADDING: [(ChangeKind, &str, &[&str]); STEPS_MAX] = [(Replace, "pager", &[]); STEPS_MAX];
 
 fn three_people() -> Node {
     let mut node = Node::raised();

@@ -8,8 +8,6 @@ use crate::schema::AttrId;
 
 /// Spare capacity for attributes that a modification adds to a decoded entry.
 const SPARE_ATTRIBUTES: usize = 2;
-/// Few entries have more attributes than this.
-const USUAL_ATTRIBUTES: usize = 48;
 
 /// A view of a stored entry. Parsing validates the row boundaries. Values are decoded on demand,
 /// with bounds checks.
@@ -126,23 +124,21 @@ impl<'a> StoredEntry<'a> {
 
     /// Decodes the entry, omitting out-of-line attributes.
     pub fn to_entry(&self) -> Entry {
-        let inline = self.attributes().filter(|attribute| attribute.out_of_line.is_none());
-        // Counting first is cheaper than growing the vectors.
-        let mut attributes = Vec::with_capacity(inline.clone().count() + SPARE_ATTRIBUTES);
-        attributes.extend(inline.map(|attribute| attribute.decode()));
-        Entry { attributes }
+        self.to_entry_partly(|_| false).0
     }
 
     /// Works like [`StoredEntry::to_entry`], but lists the attributes that `skips` selects without
     /// their values. Attributes with options are always decoded.
     pub fn to_entry_partly(&self, skips: impl Fn(&StoredAttribute<'a>) -> bool) -> (Entry, Undecoded) {
-        let mut attributes = Vec::with_capacity(USUAL_ATTRIBUTES);
-        let (mut rows, mut undecoded) = (Rows { rest: self.rows }, Vec::with_capacity(self.rows.len()));
+        // Counting first is cheaper than growing the vectors.
+        let mut attributes = Vec::with_capacity(self.attributes().count() + SPARE_ATTRIBUTES);
+        let (mut rows, mut undecoded) = (Rows { rest: self.rows }, Vec::new());
         while let (rest, Some(attribute)) = (rows.rest, rows.next()) {
             if attribute.out_of_line.is_some() {
                 continue;
             }
             if attribute.options.is_empty() && skips(&attribute) {
+                undecoded.reserve(rest.len());
                 undecoded.extend_from_slice(&rest[..rest.len() - rows.rest.len()]);
                 attributes.push(Attribute::new(attribute.description(), Vec::new()));
             } else {
