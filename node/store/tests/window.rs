@@ -1,8 +1,9 @@
 //! Tests eviction and the reuse of space, especially for large pages among small ones.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use bindery_store::{AllocatorKind, OsFiles, Store, StoreOptions, TreeId};
+use bindery_store::{AllocatorKind, OsFiles, Store, StoreOptions, TreeId, View, WriteTxn};
 
 const ARENA: usize = 16 << 20;
 
@@ -195,39 +196,88 @@ fn a_loan_shrinks_a_dirty_cache_and_loses_nothing() {
     (0..60_000u64).for_each(|i| assert_eq!(view.get_vec(TreeId(1), &i.to_be_bytes()).unwrap(), Some(value(i))));
 }
 
-/// The readers use a tenth of the cache, while the writer changes ten times what the cache holds.
-#[test]
-fn large_transactions_leave_the_pages_of_readers_in_the_cache() {
-    const HOT_LEAVES: u64 = 100;
-    const CHANGED_LEAVES: u64 = 10_000;
-    /// More keys than a leaf holds.
-    const STRIDE: u64 = 20;
-    let dir = tempfile::tempdir().unwrap();
+const HOT: TreeId = TreeId(1);
+const COLD: TreeId = TreeId(2);
+const HOT_LEAVES: u64 = 100;
+const COLD_LEAVES: u64 = 10_000;
+/// More keys than a leaf holds.
+const STRIDE: u64 = 20;
+
+/// Returns a store whose hot tree takes a tenth of the cache, and whose cold tree ten times it.
+fn hot_and_cold(dir: &tempfile::TempDir) -> Store {
     let options = StoreOptions { arena_bytes: ARENA / 4, ..StoreOptions::default() };
     let store = Store::open(Arc::new(OsFiles), &dir.path().join("store"), options).unwrap();
-    let (hot, changed) = (TreeId(1), TreeId(2));
     let mut txn = store.begin();
-    for (tree, leaves) in [(changed, CHANGED_LEAVES), (hot, HOT_LEAVES)] {
+    for (tree, leaves) in [(COLD, COLD_LEAVES), (HOT, HOT_LEAVES)] {
         for key in 0..leaves * STRIDE {
             txn.put(tree, &key.to_be_bytes(), &[1; 200]).unwrap();
         }
     }
     txn.commit(b"").unwrap();
     store.checkpoint().unwrap();
+    store
+}
 
-    let mut page_ins = 0;
-    for first in (0..CHANGED_LEAVES).step_by(1000) {
+/// Reads and changes several records of one leaf.
+fn change_leaf(txn: &mut WriteTxn, tree: TreeId, leaf: u64) {
+    for key in (leaf * STRIDE..).take(3).map(u64::to_be_bytes) {
+        assert!(txn.get(tree, &key, |_| ()).unwrap().is_some());
+        txn.put(tree, &key, &[2; 200]).unwrap();
+    }
+}
+
+fn page_ins_of(store: &Store, work: impl FnOnce()) -> u64 {
+    let before = store.stats().cache.page_ins;
+    work();
+    store.stats().cache.page_ins - before
+}
+
+fn read_leaf(view: &View, tree: TreeId, leaf: u64) {
+    assert!(view.get(tree, &(leaf * STRIDE).to_be_bytes(), |_| ()).unwrap().is_some());
+}
+
+/// The hand passes each hot leaf several times between two reads of it.
+#[test]
+fn large_transactions_leave_the_pages_of_readers_in_the_cache() {
+    const CHANGES_PER_READ: u64 = 10;
+    let dir = tempfile::tempdir().unwrap();
+    let (store, mut page_ins) = (hot_and_cold(&dir), 0);
+    (0..4 * HOT_LEAVES).for_each(|read| read_leaf(&store.view(), HOT, read % HOT_LEAVES));
+    for first in (0..COLD_LEAVES).step_by(1000) {
         let (view, mut txn) = (store.view(), store.begin());
         for leaf in first..first + 1000 {
-            for key in (leaf * STRIDE..).take(3).map(u64::to_be_bytes) {
-                assert!(txn.get(changed, &key, |_| ()).unwrap().is_some());
-                txn.put(changed, &key, &[2; 200]).unwrap();
+            change_leaf(&mut txn, COLD, leaf);
+            if leaf % CHANGES_PER_READ == 0 {
+                page_ins += page_ins_of(&store, || read_leaf(&view, HOT, leaf / CHANGES_PER_READ % HOT_LEAVES));
             }
-            let before = store.stats().cache.page_ins;
-            assert!(view.get(hot, &(leaf % HOT_LEAVES * STRIDE).to_be_bytes(), |_| ()).unwrap().is_some());
-            page_ins += store.stats().cache.page_ins - before;
         }
         txn.commit(b"").unwrap();
     }
-    assert!(page_ins <= HOT_LEAVES, "{page_ins} of {CHANGED_LEAVES} reads missed the cache");
+    assert!(page_ins <= HOT_LEAVES / 10, "{page_ins} of {} reads missed the cache", COLD_LEAVES / CHANGES_PER_READ);
+}
+
+/// The old leaves take under two thirds of the cache, and the new ones do not fit beside them.
+#[test]
+fn pages_that_are_no_longer_used_make_room() {
+    const LEAVES: u64 = 500;
+    let dir = tempfile::tempdir().unwrap();
+    let store = hot_and_cold(&dir);
+    let read_all = |leaves: Range<u64>| leaves.for_each(|leaf| read_leaf(&store.view(), COLD, leaf));
+    (0..4).for_each(|_| read_all(0..LEAVES));
+    let misses: Vec<_> = (0..30).map(|_| page_ins_of(&store, || read_all(LEAVES..LEAVES * 5 / 2))).collect();
+    assert_eq!(misses.last(), Some(&0), "{misses:?}");
+}
+
+#[test]
+fn leaves_that_every_transaction_changes_stay_in_the_cache() {
+    const COLD_PER_TRANSACTION: u64 = 200;
+    let dir = tempfile::tempdir().unwrap();
+    let (store, mut page_ins) = (hot_and_cold(&dir), 0);
+    for first in (0..COLD_LEAVES).step_by(COLD_PER_TRANSACTION as usize) {
+        let mut txn = store.begin();
+        page_ins += page_ins_of(&store, || (0..HOT_LEAVES).for_each(|leaf| change_leaf(&mut txn, HOT, leaf)));
+        (first..first + COLD_PER_TRANSACTION).for_each(|leaf| change_leaf(&mut txn, COLD, leaf));
+        txn.commit(b"").unwrap();
+    }
+    assert!(page_ins <= 2 * HOT_LEAVES, "the hot leaves were read {page_ins} times");
 }

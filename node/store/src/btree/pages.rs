@@ -102,10 +102,10 @@ impl TxnPages {
             self.cache().free_unmapped(owned);
             return Err(error);
         }
-        let copy = self.place(pointer.order, owned, page::restamp)?;
-        self.cache().supersede(pointer);
+        let (copy, owned) = self.place(pointer.order, owned, page::restamp)?;
+        self.cache().supersede(pointer, &owned);
         self.freed.push(pointer);
-        Ok(copy)
+        Ok((copy, owned))
     }
 
     fn copy_into(&self, pointer: PagePtr, owned: &mut Owned) -> Result<(), StoreError> {

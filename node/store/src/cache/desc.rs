@@ -46,6 +46,9 @@ pub struct FrameDesc {
     head: AtomicU32,
     state: AtomicU8,
     order: AtomicU8,
+    inherited_frequency: AtomicU8,
+    /// The low byte of the generation that was published when the page entered the cache.
+    arrival: AtomicU8,
 }
 
 impl FrameDesc {
@@ -69,11 +72,29 @@ impl FrameDesc {
         self.head.load(Ordering::Relaxed)
     }
 
-    /// Records which page the frames hold.
-    pub fn assign(&self, pointer: PagePtr) {
+    /// Records which page the frames hold, and which generation is `published` at that time.
+    pub fn assign(&self, pointer: PagePtr, published: u64) {
         self.block.store(pointer.block, Ordering::Relaxed);
         self.generation.store(pointer.generation, Ordering::Relaxed);
         self.order.store(pointer.order, Ordering::Relaxed);
+        self.set_inherited_frequency(0);
+        self.arrival.store(published as u8, Ordering::Relaxed);
+    }
+
+    /// Returns whether the page entered the cache after the latest commit, which has `published`
+    /// that generation. Errs for one older page in 256, so it is only a hint.
+    pub fn has_arrived_since(&self, published: u64) -> bool {
+        self.arrival.load(Ordering::Relaxed) == published as u8
+    }
+
+    /// Returns the frequency of the page that the writer has copied into this frame. It is 0 if
+    /// the frame holds no such copy.
+    pub fn inherited_frequency(&self) -> u8 {
+        self.inherited_frequency.load(Ordering::Relaxed)
+    }
+
+    pub fn set_inherited_frequency(&self, frequency: u8) {
+        self.inherited_frequency.store(frequency, Ordering::Relaxed);
     }
 
     /// Sets the order of a page that is taken but not yet assigned.
@@ -103,6 +124,14 @@ impl Frequency {
 
     pub fn set(&self, frequency: u8) {
         self.0.store(frequency, Ordering::Relaxed);
+    }
+
+    /// Makes the page cold, and returns the frequency that it had. A fresh page had none.
+    pub fn take(&self) -> u8 {
+        match self.0.swap(0, Ordering::Relaxed) {
+            FRESH => 0,
+            frequency => frequency,
+        }
     }
 
     /// Counts an access. A saturated counter is not written, so that cores can keep sharing its

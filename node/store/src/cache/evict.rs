@@ -155,13 +155,14 @@ impl Cache {
             }
             let frame = inner.hand;
             inner.hand = if frame + 1 >= frames { 0 } else { frame + 1 };
+            inner.ageing.step(frames);
             let desc = self.desc(frame);
             let state = desc.state();
             if !matches!(state, FrameState::Clean | FrameState::Dirty) {
                 continue;
             }
             seen += 1;
-            let cold = self.frequency(frame).cool();
+            let cold = inner.ageing.pass(self.frequency(frame));
             if !cold && seen < SWEEP_PAGES {
                 continue;
             }

@@ -144,7 +144,7 @@ fn a_mapped_state_publishes_the_pointer() {
             })
         };
         desc.set_state(FrameState::Taken);
-        desc.assign(pointer);
+        desc.assign(pointer, 0);
         desc.set_state(FrameState::Dirty);
         observer.join().unwrap();
     });

@@ -2,12 +2,13 @@
 //!
 //! Suggested reading order:
 //!
-//! 1. Building blocks: `arena`, `desc`, `table`, `epoch`, `owned`, `counts`.
+//! 1. Building blocks: `arena`, `desc`, `ageing`, `table`, `epoch`, `owned`, `counts`.
 //! 2. The [`Cache`] itself: `state`, then `access` for the bytes of pages.
 //! 3. Moving pages in and out: `page_in`, `evict`, `window`, `write_out`.
 //! 4. Background writing: `trickle`, `wakeup`.
 
 mod access;
+mod ageing;
 mod arena;
 mod counts;
 mod desc;

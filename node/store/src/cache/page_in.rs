@@ -57,7 +57,7 @@ impl Cache {
         let inner_node = page::kind(self.bytes(&owned)) == Some(PageKind::Inner);
         let _inner = self.inner.lock();
         let desc = self.desc(owned.frame());
-        desc.assign(pointer);
+        desc.assign(pointer, self.published());
         if inner_node {
             self.frequency(owned.frame()).set(INNER_FREQUENCY);
         } else {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::ageing::Ageing;
 use super::arena::Arena;
 use super::counts::{CacheCounts, Counters};
 use super::desc::{FrameDesc, FrameState, Frequency};
@@ -47,6 +48,7 @@ pub(super) struct Inner {
     pub(super) paging_in: HashSet<u64>,
     /// The frame that the clock hand points to.
     pub(super) hand: u32,
+    pub(super) ageing: Ageing,
     /// Write-outs in flight, by ticket.
     pub(super) writing: Vec<u64>,
     pub(super) next_ticket: u64,
@@ -121,6 +123,7 @@ impl Cache {
                 retired_frames: 0,
                 paging_in: HashSet::new(),
                 hand: 0,
+                ageing: Ageing::default(),
                 writing: Vec::new(),
                 next_ticket: 0,
                 dirty_frames: 0,
@@ -148,8 +151,12 @@ impl Cache {
         self.published.store(generation, Ordering::Release);
     }
 
+    pub(super) fn published(&self) -> u64 {
+        self.published.load(Ordering::Acquire)
+    }
+
     fn is_unpublished(&self, pointer: PagePtr) -> bool {
-        pointer.generation > self.published.load(Ordering::Acquire)
+        pointer.generation > self.published()
     }
 
     pub(super) fn desc(&self, frame: u32) -> &FrameDesc {
@@ -238,7 +245,7 @@ impl Cache {
     pub fn map_dirty(&self, owned: &Owned, pointer: PagePtr, frequency: u8) {
         let mut inner = self.inner.lock();
         let desc = self.desc(owned.frame());
-        desc.assign(pointer);
+        desc.assign(pointer, self.published());
         self.frequency(owned.frame()).set(frequency);
         desc.set_state(FrameState::Dirty);
         inner.dirty_frames += 1 << pointer.order;
@@ -265,18 +272,22 @@ impl Cache {
         if page::kind(self.bytes(&owned)) == Some(PageKind::Inner) {
             self.frequency(frame).touch();
         } else {
-            // Sorted changes reach a leaf in one burst, which says nothing about its next use.
-            self.frequency(frame).set(0);
+            // Sorted changes reach a leaf in one burst, which must count as a single access.
+            self.frequency(frame).set(desc.inherited_frequency());
         }
         Some(owned)
     }
 
-    /// Makes a page cold, because the writer has copied it. Readers that still use it warm it
-    /// again. A race with eviction can at worst cool another page.
-    pub fn supersede(&self, pointer: PagePtr) {
-        if let Some(frame) = self.table.find(pointer.block) {
-            self.frequency(frame).set(0);
-        }
+    /// Moves the frequency of a page to the writer's `copy` of it. Readers that still use the
+    /// original warm it again. A race with eviction can at worst take another page's frequency.
+    pub fn supersede(&self, original: PagePtr, copy: &Owned) {
+        let inherited = self.table.find(original.block).map_or(0, |frame| {
+            let frequency = self.frequency(frame).take();
+            // The transaction has probably read the page only to change it.
+            if self.desc(frame).has_arrived_since(self.published()) { 0 } else { frequency }
+        });
+        self.desc(copy.frame()).set_inherited_frequency(inherited);
+        self.frequency(copy.frame()).set(inherited);
     }
 
     /// Drops the cached page of a block that is about to be freed. Returns false if a write is in
