@@ -236,23 +236,38 @@ fn read_leaf(view: &View, tree: TreeId, leaf: u64) {
     assert!(view.get(tree, &(leaf * STRIDE).to_be_bytes(), |_| ()).unwrap().is_some());
 }
 
-/// The hand passes each hot leaf several times between two reads of it.
-#[test]
-fn large_transactions_leave_the_pages_of_readers_in_the_cache() {
-    const CHANGES_PER_READ: u64 = 10;
-    let dir = tempfile::tempdir().unwrap();
-    let (store, mut page_ins) = (hot_and_cold(&dir), 0);
-    (0..4 * HOT_LEAVES).for_each(|read| read_leaf(&store.view(), HOT, read % HOT_LEAVES));
+/// Changes all cold leaves in large transactions, and reads the hot ones in turn meanwhile.
+/// Returns how many of those reads missed the cache.
+fn misses_beside_a_writer(store: &Store, changes_per_read: u64) -> u64 {
+    let mut page_ins = 0;
     for first in (0..COLD_LEAVES).step_by(1000) {
         let (view, mut txn) = (store.view(), store.begin());
         for leaf in first..first + 1000 {
             change_leaf(&mut txn, COLD, leaf);
-            if leaf % CHANGES_PER_READ == 0 {
-                page_ins += page_ins_of(&store, || read_leaf(&view, HOT, leaf / CHANGES_PER_READ % HOT_LEAVES));
+            if leaf % changes_per_read == 0 {
+                page_ins += page_ins_of(store, || read_leaf(&view, HOT, leaf / changes_per_read % HOT_LEAVES));
             }
         }
         txn.commit(b"").unwrap();
     }
+    page_ins
+}
+
+#[test]
+fn large_transactions_leave_the_pages_of_readers_in_the_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let page_ins = misses_beside_a_writer(&hot_and_cold(&dir), 1);
+    assert!(page_ins <= HOT_LEAVES, "{page_ins} of {COLD_LEAVES} reads missed the cache");
+}
+
+/// The hand passes each hot leaf several times between two reads of it.
+#[test]
+fn large_transactions_leave_the_warm_pages_of_slow_readers_in_the_cache() {
+    const CHANGES_PER_READ: u64 = 10;
+    let dir = tempfile::tempdir().unwrap();
+    let store = hot_and_cold(&dir);
+    (0..4 * HOT_LEAVES).for_each(|read| read_leaf(&store.view(), HOT, read % HOT_LEAVES));
+    let page_ins = misses_beside_a_writer(&store, CHANGES_PER_READ);
     assert!(page_ins <= HOT_LEAVES / 10, "{page_ins} of {} reads missed the cache", COLD_LEAVES / CHANGES_PER_READ);
 }
 
