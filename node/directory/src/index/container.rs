@@ -20,6 +20,9 @@ const BITMAP_BYTES: usize = WORDS * 8;
 /// Room in a decoded array for the ids that a typical batch adds, which saves a reallocation.
 const SPARE_VALUES: usize = 16;
 
+/// Up to this size, merging two arrays costs less than going through a bitmap.
+const MERGED_MAX: usize = 128;
+
 const TAG_ARRAY: u8 = 0;
 const TAG_BITMAP: u8 = 1;
 const TAG_RUNS: u8 = 2;
@@ -171,21 +174,31 @@ impl Container {
     }
 
     fn to_words(&self) -> Box<[u64; WORDS]> {
+        if let Container::Bitmap(words) = self {
+            return words.clone();
+        }
+        let mut words = empty_words();
+        self.set_in(&mut words);
+        words
+    }
+
+    /// Sets the bit of each member.
+    fn set_in(&self, words: &mut [u64; WORDS]) {
         match self {
-            Container::Bitmap(words) => words.clone(),
             Container::Array(values) => {
-                let mut words = empty_words();
                 for value in values {
                     words[usize::from(*value) / 64] |= 1 << (value % 64);
                 }
-                words
+            }
+            Container::Bitmap(own) => {
+                for (word, more) in words.iter_mut().zip(own.iter()) {
+                    *word |= more;
+                }
             }
             Container::Runs(runs) => {
-                let mut words = empty_words();
                 for (first, last) in runs {
-                    set_range(&mut words, *first..=*last);
+                    set_range(words, *first..=*last);
                 }
-                words
             }
         }
     }
@@ -255,32 +268,20 @@ impl Container {
         }
     }
 
-    /// Returns the union.
-    pub fn or(&self, other: &Container) -> Container {
-        if let (Container::Array(a), Container::Array(b)) = (self, other)
-            && a.len() + b.len() <= ARRAY_MAX
-        {
-            return Container::Array(merge(a, b));
-        }
-        let mut words = self.to_words();
-        match other {
-            Container::Array(values) => {
-                for value in values {
-                    words[usize::from(*value) / 64] |= 1 << (value % 64);
-                }
+    /// Adds the members of `other`. The set soon becomes a bitmap, and stays one until it is
+    /// [normalised](Container::normalised). Further calls then take time only for their own ids.
+    pub fn absorb(&mut self, other: &Container) {
+        match (&mut *self, other) {
+            (Container::Bitmap(words), _) => other.set_in(words),
+            (Container::Array(own), Container::Array(more)) if own.len() + more.len() <= MERGED_MAX => {
+                *own = merge(own, more);
             }
-            Container::Bitmap(others) => {
-                for (word, more) in words.iter_mut().zip(others.iter()) {
-                    *word |= more;
-                }
-            }
-            Container::Runs(runs) => {
-                for (first, last) in runs {
-                    set_range(&mut words, *first..=*last);
-                }
+            _ => {
+                let mut words = self.to_words();
+                other.set_in(&mut words);
+                *self = Container::Bitmap(words);
             }
         }
-        Container::Bitmap(words).normalised()
     }
 
     /// Returns the members that are not in `other`.

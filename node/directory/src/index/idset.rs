@@ -255,10 +255,7 @@ impl Union {
             std::collections::btree_map::Entry::Vacant(entry) => {
                 entry.insert(set);
             }
-            std::collections::btree_map::Entry::Occupied(mut entry) => {
-                let both = entry.get().or(&set);
-                entry.insert(both);
-            }
+            std::collections::btree_map::Entry::Occupied(entry) => entry.into_mut().absorb(&set),
         }
     }
 
@@ -291,7 +288,8 @@ impl Union {
             return IdSet::from_sorted(self.loose);
         }
         self.fold();
-        IdSet::from_chunks(self.chunks.into_iter().collect())
+        let shrunk = |set| if matches!(set, Container::Bitmap(_)) { set.normalised() } else { set };
+        IdSet::from_chunks(self.chunks.into_iter().map(|(chunk, set)| (chunk, shrunk(set))).collect())
     }
 }
 
@@ -331,8 +329,21 @@ mod tests {
             prop_assert_eq!(members(&x.and_not(&y)), &a - &b);
             prop_assert_eq!(x.contains(from), a.contains(&from));
             prop_assert_eq!(x.iter_from(from).collect::<Vec<_>>(), a.range(from..).copied().collect::<Vec<_>>());
-
         }
+    }
+
+    /// A substring search unites the lists of many keys, which have a few ids in each chunk.
+    #[test]
+    fn a_union_of_many_short_lists_ends_in_its_smallest_form() {
+        let list = |key: u16| (0..20).map(|at| at * 3000 + key % 50 * 2).collect::<Vec<u16>>();
+        let (mut union, mut all) = (Union::default(), BTreeSet::new());
+        for key in 0..60 {
+            union.add_chunk(3, Container::from_sorted(&list(key)));
+            all.extend(list(key));
+        }
+        assert!(matches!(union.chunks[&3], Container::Bitmap(_)), "merging arrays takes quadratic time");
+        let IdSet::Chunks(chunks) = union.finish() else { panic!("a list of {} ids", all.len()) };
+        assert_eq!(chunks, [(3, Container::Array(all.into_iter().collect()))]);
     }
 
     /// In OpenLDAP's ITS#10233, `[1,3]` AND `[2]` returned `[2]`.

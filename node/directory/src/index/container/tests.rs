@@ -61,7 +61,9 @@ proptest! {
         let (x, y) = (container(&a), container(&b));
         prop_assert_eq!(members(&x), a.clone());
         prop_assert_eq!(members(&x.and(&y)), a.intersection(&b).copied().collect::<BTreeSet<_>>());
-        prop_assert_eq!(members(&x.or(&y)), a.union(&b).copied().collect::<BTreeSet<_>>());
+        let mut both = x.clone();
+        both.absorb(&y);
+        prop_assert_eq!(members(&both), a.union(&b).copied().collect::<BTreeSet<_>>());
         prop_assert_eq!(members(&x.and_not(&y)), a.difference(&b).copied().collect::<BTreeSet<_>>());
         prop_assert_eq!(x.contains(from), a.contains(&from));
         prop_assert_eq!(x.next_at_or_after(from), a.range(from..).next().copied());
