@@ -6,7 +6,8 @@
 //!
 //! A login rarely depends on a long search. While other requests arrive, a long search therefore
 //! pauses after each slice for a multiple of the slice's duration. The pauses are serialised, so
-//! more searches do not get more CPU time. On an otherwise idle node, they run without pausing.
+//! more searches do not get more CPU time. On an otherwise idle node, they run without pausing,
+//! also if each connection sends one long search after another.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub(super) struct Turn {
 
 /// The queue in which all long searches take turns.
 pub(super) struct Lane {
-    /// The number of requests started on all connections.
+    /// The number of requests started on all connections, except those that follow a long search.
     begun: AtomicU64,
     /// Held while one long search pauses.
     pausing: Semaphore,
@@ -66,7 +67,7 @@ impl Lane {
         self.begun.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Returns the number of requests started so far.
+    /// Returns the number of requests counted so far.
     pub(super) fn begun(&self) -> u64 {
         self.begun.load(Ordering::Relaxed)
     }

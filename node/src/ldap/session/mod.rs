@@ -101,6 +101,9 @@ pub struct Session {
     is_active: bool,
     /// The reactor that watches the socket, if the pool does not.
     reactor: Option<usize>,
+    /// The last request was a long search. The next is probably one too, so other long searches
+    /// do not pause for it.
+    was_long: bool,
 }
 
 impl Session {
@@ -121,6 +124,7 @@ impl Session {
             tick: None,
             is_active: false,
             reactor: None,
+            was_long: false,
             connection,
         }
     }
@@ -233,7 +237,9 @@ impl Session {
             // The request borrows the buffer, so move the buffer out of `self` while serving it.
             let buffer = std::mem::take(&mut self.input);
             let (begin, end) = (self.start, self.start + length);
-            self.connection.server.lane.count();
+            if !std::mem::take(&mut self.was_long) {
+                self.connection.server.lane.count();
+            }
             let message = &buffer[begin..end];
             if !self.followers.is_empty() {
                 self.interrupt_followers(message);

@@ -73,7 +73,8 @@ impl Session {
             slice = search.slice(&mut self.connection);
             self.connection.turn = None;
             slices = slices.saturating_add(1);
-            if slices >= limits::SHORT_SEARCH_SLICES {
+            self.was_long = slices >= limits::SHORT_SEARCH_SLICES;
+            if self.was_long {
                 pause = server.lane.pause(began.elapsed(), begun);
             }
             // The large entry is now in the output buffer. Send it before releasing its permit.
