@@ -5,6 +5,7 @@ import socket
 from servers import Broken
 
 SEARCH_ENTRY = 0x64
+TIMEOUT_S = 60
 
 
 def element(tag: int, *parts: bytes) -> bytes:
@@ -43,24 +44,34 @@ def equal(name: str, value: str) -> bytes:
     return element(0xA3, text(name), text(value))
 
 
+def begins_with(name: str, prefix: str) -> bytes:
+    return element(0xA4, text(name), element(0x30, text(prefix, 0x80)))
+
+
 def present(name: str) -> bytes:
     return text(name, 0x87)
 
 
+def message(request: bytes) -> bytes:
+    return element(0x30, b"\x02\x01\x01", request)
+
+
 class Client:
     def __init__(self, port: int) -> None:
-        self.stream = socket.create_connection(("127.0.0.1", port), timeout=60).makefile("rwb")
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S)
+        self.stream = self.socket.makefile("rb")
 
-    def call(self, request: bytes) -> None:
-        """Sends `request`, skips the entries of its response, and fails unless it has succeeded."""
-        self.stream.write(element(0x30, b"\x02\x01\x01", request))
-        self.stream.flush()
+    def call(self, request: bytes) -> list[bytes]:
+        """Sends `request`, and returns the messages of its response. Fails unless it has succeeded."""
+        self.socket.sendall(message(request))
+        messages = []
         while True:
-            _, length = self.stream.read(2)
-            if length >= 0x80:
-                length = int.from_bytes(self.stream.read(length - 0x80), "big")
-            response = self.stream.read(length)
+            head = self.stream.read(2)
+            long_form = self.stream.read(max(head[1] - 0x80, 0))
+            response = self.stream.read(int.from_bytes(long_form, "big") if long_form else head[1])
+            messages.append(head + long_form + response)
             if response[3] != SEARCH_ENTRY:
                 break
         if response[5:8] != b"\x0a\x01\x00":
             raise Broken(f"{request!r} has failed: {response!r}")
+        return messages
