@@ -404,9 +404,10 @@ fn a_graceful_stop_of_the_leader_fails_no_write_elsewhere() {
         cluster.nodes[leader].start();
         cluster.wait_ready(Duration::from_secs(30));
     }
-    // A handover must be faster than an election timeout. Use the median, because concurrent tests
-    // can delay a single round.
+    // A handover must be faster than an election timeout, even beside other tests. On idle cores it
+    // must take under 100 ms. Use the median, because the machine can delay a single round.
     waits.sort_unstable();
-    let median = waits[waits.len() / 2];
-    assert!(median < Duration::from_millis(700), "{median:?} of {waits:?}");
+    let (median, worst) = (waits[waits.len() / 2], waits[waits.len() - 1]);
+    println!("the longest write of a round took {median:?} in the median, and {worst:?} at worst");
+    assert!(median < Duration::from_millis(scaled(700, 100) as u64), "{median:?} of {waits:?}");
 }
