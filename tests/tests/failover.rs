@@ -404,8 +404,8 @@ fn a_graceful_stop_of_the_leader_fails_no_write_elsewhere() {
         cluster.nodes[leader].start();
         cluster.wait_ready(Duration::from_secs(30));
     }
-    // A handover must be faster than an election timeout, even beside other tests. On idle cores it
-    // must take under 100 ms. Use the median, because the machine can delay a single round.
+    // A handover must be faster than an election timeout, even beside other tests. On idle cores
+    // it must take under 100 ms. Use the median, because the machine can delay a single round.
     waits.sort_unstable();
     let (median, worst) = (waits[waits.len() / 2], waits[waits.len() - 1]);
     println!("the longest write of a round took {median:?} in the median, and {worst:?} at worst");
