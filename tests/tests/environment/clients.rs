@@ -60,6 +60,38 @@ fn logins_stay_fast_beside_a_thousand_unindexed_searches() {
 }
 
 #[test]
+fn long_searches_pause_for_short_requests_but_not_for_each_other() {
+    // The answer fills a dozen slices, however fast the machine is.
+    const ENTRIES: usize = 60;
+    let cluster = loaded(single(), &large_people(ENTRIES, 60_000));
+    let node = &cluster.nodes[0];
+    let pauses = || metric(node, "bindery_ldap_search_pauses_total");
+    let export = |client: &mut Client| {
+        assert_eq!(client.search(&search(SUFFIX, "(uid=*)")).unwrap().ok().entries.len(), ENTRIES);
+    };
+    // The node cannot know that the first search of a connection will be long.
+    let mut exporters = [(); 4].map(|()| Client::admin(node.ldap).unwrap());
+    exporters.iter_mut().for_each(export);
+    std::thread::scope(|scope| {
+        for client in &mut exporters {
+            scope.spawn(|| (0..25).for_each(|_| export(client)));
+        }
+    });
+    assert_eq!(pauses(), 0.0);
+
+    let (mut other, end) = (login(node, "u0"), Instant::now() + Duration::from_secs(60));
+    while pauses() == 0.0 {
+        assert!(Instant::now() < end, "long searches never pause");
+        std::thread::scope(|scope| {
+            let exporter = scope.spawn(|| export(&mut exporters[0]));
+            while !exporter.is_finished() {
+                other.who_am_i().unwrap();
+            }
+        });
+    }
+}
+
+#[test]
 fn u86_a_search_ends_when_its_client_disconnects() {
     let cluster = loaded(single(), &people(10_000));
     let node = &cluster.nodes[0];

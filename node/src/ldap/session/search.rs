@@ -49,6 +49,9 @@ impl Session {
                     search.query().allow_large(bytes);
                 }
                 Slice::More => {
+                    if !pause.is_zero() {
+                        server.activity.operations.paused();
+                    }
                     let turn = search.wait(server.lane.turn(self.connection.client(), pause)).await;
                     let open = self.read_ahead();
                     let id = search.query().message_id;

@@ -91,6 +91,7 @@ struct Shard {
 pub struct Operations {
     shards: Box<[Shard]>,
     unindexed: AtomicU64,
+    pauses: AtomicU64,
 }
 
 fn zeros<const N: usize>() -> [AtomicU64; N] {
@@ -101,7 +102,8 @@ impl Default for Operations {
     fn default() -> Operations {
         let counters = || Counters { by_code: zeros(), by_time: zeros(), time_ns: AtomicU64::new(0) };
         let shard = || Shard { operations: std::array::from_fn(|_| counters()), entries: AtomicU64::new(0) };
-        Operations { shards: (0..SHARDS).map(|_| shard()).collect(), unindexed: AtomicU64::new(0) }
+        let shards = (0..SHARDS).map(|_| shard()).collect();
+        Operations { shards, unindexed: AtomicU64::new(0), pauses: AtomicU64::new(0) }
     }
 }
 
@@ -124,6 +126,11 @@ impl Operations {
     /// Counts a search that an index would have helped.
     pub fn unindexed(&self) {
         self.unindexed.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a pause that a long search makes for other requests.
+    pub fn paused(&self) {
+        self.pauses.fetch_add(1, Ordering::Relaxed);
     }
 
     fn shard(&self) -> &Shard {
@@ -154,6 +161,7 @@ impl Operations {
             operations: Operation::ALL.map(of).into(),
             entries: sum(&|shard| shard.entries.load(Ordering::Relaxed)),
             unindexed: self.unindexed.load(Ordering::Relaxed),
+            pauses: self.pauses.load(Ordering::Relaxed),
         }
     }
 }
@@ -179,6 +187,8 @@ pub struct Totals {
     pub entries: u64,
     /// The number of searches that an index would have helped.
     pub unindexed: u64,
+    /// How often long searches have paused for other requests.
+    pub pauses: u64,
 }
 
 /// The totals for one type of operation.

@@ -88,6 +88,8 @@ impl Sources {
         text.counter("bindery_ldap_entries_sent_total", help, totals.entries);
         let help = "Searches that examined far more entries than they returned. An index would help.";
         text.counter("bindery_ldap_unindexed_searches_total", help, totals.unindexed);
+        let help = "Pauses that long searches made, so that other requests stayed fast.";
+        text.counter("bindery_ldap_search_pauses_total", help, totals.pauses);
         text.gauge("bindery_ldap_connections", "Open LDAP connections.", activity.open_connections());
         let help = "Maximum number of concurrent LDAP connections. Further clients have to wait.";
         text.gauge("bindery_ldap_connections_limit", help, self.connections_max);
