@@ -129,7 +129,7 @@ pub fn succeeds(output: &Output, part: &str) {
 
 /// Waits until `condition` holds. Panics with the node's log on timeout.
 #[track_caller]
-pub fn eventually(node: &Node, condition: impl Fn(&Node) -> bool) {
+pub fn eventually(node: &Node, mut condition: impl FnMut(&Node) -> bool) {
     let end = Instant::now() + Duration::from_secs(60);
     while !condition(node) {
         assert!(Instant::now() < end, "{:?}\n{}", http::get(node.http, "/ready?write"), node.output());

@@ -79,16 +79,16 @@ fn long_searches_pause_for_short_requests_but_not_for_each_other() {
     });
     assert_eq!(pauses(), 0.0);
 
-    let (mut other, end) = (login(node, "u0"), Instant::now() + Duration::from_secs(60));
-    while pauses() == 0.0 {
-        assert!(Instant::now() < end, "long searches never pause");
+    let mut other = login(node, "u0");
+    eventually(node, |_| {
         std::thread::scope(|scope| {
             let exporter = scope.spawn(|| export(&mut exporters[0]));
             while !exporter.is_finished() {
                 other.who_am_i().unwrap();
             }
         });
-    }
+        pauses() > 0.0
+    });
 }
 
 #[test]
