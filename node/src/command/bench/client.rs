@@ -38,6 +38,8 @@ pub enum BenchError {
     },
     #[error("bind timed out after {} s; the server may have reached its connection limit", BIND_TIMEOUT.as_secs())]
     BindTimeout,
+    #[error("cannot create the timer for --rate: {0}")]
+    Timer(#[source] io::Error),
     /// The directory lacks the benchmark data, or a connection's task panicked.
     #[error("{0}")]
     Data(String),

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 
 use super::client::{BenchError, Client};
 use super::histogram::Histogram;
+use super::pacer::Pacer;
 use super::plan::Plan;
 use super::workload::{Workload, name_of};
 
@@ -106,9 +107,11 @@ async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: 
     let end = began + plan.duration;
     let (mut tasks, total) = (JoinSet::new(), Arc::<Mutex<Outcome>>::default());
     let shared_plan = Arc::new(plan.clone());
+    let pacer = plan.rate_per_s.map(|rate| Pacer::start(f64::from(rate) / f64::from(plan.outstanding), end));
+    let pacer = pacer.transpose().map_err(BenchError::Timer)?;
     for (number, client) in (first..).zip(clients.drain(..)) {
-        let (plan, people, total) = (shared_plan.clone(), people.clone(), total.clone());
-        tasks.spawn(async move { drive(&plan, &people, number, client, &total, end).await });
+        let (plan, people, total, pacer) = (shared_plan.clone(), people.clone(), total.clone(), pacer.clone());
+        tasks.spawn(async move { drive(&plan, &people, number, client, &total, pacer, end).await });
     }
     while let Some(task) = tasks.join_next().await {
         clients.push(task.map_err(|error| BenchError::Data(error.to_string()))??);
@@ -125,6 +128,7 @@ async fn drive(
     number: u32,
     mut client: Client,
     total: &Mutex<Outcome>,
+    pacer: Option<Pacer>,
     end: Instant,
 ) -> Result<Client, BenchError> {
     let mut workload = Workload::new(plan.kind, &plan.base, people, plan.people, number);
@@ -134,17 +138,10 @@ async fn drive(
     // The bind used message id 1.
     let mut next_id = 2;
     let mut wanted = plan.outstanding;
-    let interval = plan.rate_per_s.map(|rate| Duration::from_secs(plan.connections.into()) / rate);
-    // The connections take turns, instead of all sending at once.
-    let mut due = Instant::now() + interval.unwrap_or_default() * (number % plan.connections) / plan.connections;
     loop {
-        // Sleeping with requests in flight would add to their latency.
-        if let Some(interval) = interval {
-            if sent.is_empty() && due > Instant::now() {
-                tokio::time::sleep_until(due.min(end).into()).await;
-            }
-            wanted = if sent.is_empty() { plan.outstanding } else { 0 };
-            due += interval * wanted;
+        // Waiting with requests in flight would add to their latency.
+        if let Some(pacer) = &pacer {
+            wanted = if sent.is_empty() && pacer.turn().await { plan.outstanding } else { 0 };
         }
         let now = Instant::now();
         if now < end {

@@ -9,6 +9,7 @@ mod client;
 mod curve;
 mod driver;
 mod histogram;
+mod pacer;
 mod plan;
 mod workload;
 

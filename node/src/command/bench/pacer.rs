@@ -1,0 +1,94 @@
+//! Spreads the requests of a measurement evenly over time.
+//!
+//! The runtime's timers count whole milliseconds. With them, all connections would send at the
+//! same moment, and the latency would be that of a saturated server. So this uses a kernel timer.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, timerfd_create, timerfd_settime};
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe::Receiver;
+use tokio::sync::Semaphore;
+
+/// A tick costs about as much as a request, and the server may need the same cores.
+const TICK_MIN: Duration = Duration::from_micros(100);
+/// A measurement can overrun by one tick.
+const TICK_MAX: Duration = Duration::from_millis(2);
+
+/// Gives the connections turns, in the order in which they ask. Unused turns accumulate.
+#[derive(Clone)]
+pub struct Pacer(Arc<Semaphore>);
+
+impl Pacer {
+    /// Issues `turns_per_s` turns per second from now until `end`.
+    pub fn start(turns_per_s: f64, end: Instant) -> io::Result<Pacer> {
+        let tick = Duration::from_secs_f64(turns_per_s.recip()).clamp(TICK_MIN, TICK_MAX);
+        let tick = tick.try_into().expect("a tick is short");
+        let (began, flags) = (Instant::now(), TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC);
+        // The timer reads like a pipe. Registering it as an `AsyncFd` would need unsafe code.
+        let mut timer = Receiver::from_owned_fd_unchecked(timerfd_create(TimerfdClockId::Monotonic, flags)?)?;
+        timerfd_settime(&timer, TimerfdTimerFlags::empty(), &Itimerspec { it_interval: tick, it_value: tick })?;
+        let pacer = Pacer(Arc::new(Semaphore::new(0)));
+        let turns = pacer.0.clone();
+        tokio::spawn(async move {
+            let mut issued = 0;
+            // A tick does not fill this buffer, which tells the runtime that no more is pending.
+            while timer.read(&mut [0; 2 * size_of::<u64>()]).await.is_ok() && Instant::now() < end {
+                let due = (began.elapsed().as_secs_f64() * turns_per_s).ceil() as usize;
+                turns.add_permits(due - std::mem::replace(&mut issued, due));
+            }
+            turns.close();
+        });
+        Ok(pacer)
+    }
+
+    /// Waits for a turn. Returns false if the measurement is over.
+    pub async fn turn(&self) -> bool {
+        self.0.acquire().await.map(|turn| turn.forget()).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn turns_come_several_times_per_millisecond() {
+        const WAITS: u32 = 8;
+        let pacer = Pacer::start(5_000.0, Instant::now() + Duration::from_secs(30)).unwrap();
+        // A busy machine delays ticks, so one undisturbed series is enough.
+        loop {
+            let began = Instant::now();
+            for _ in 0..WAITS {
+                pacer.0.forget_permits(usize::MAX);
+                assert!(pacer.turn().await, "every series was too slow");
+            }
+            if began.elapsed() < WAITS * Duration::from_micros(500) {
+                break;
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_late_tick_makes_up_for_the_missed_turns() {
+        let pacer = Pacer::start(50_000.0, Instant::now() + Duration::from_secs(60)).unwrap();
+        std::thread::sleep(Duration::from_millis(20));
+        assert!(pacer.turn().await);
+        assert!(1 + pacer.0.available_permits() >= 1_000);
+    }
+
+    #[tokio::test]
+    async fn turns_keep_to_the_rate_and_stop_at_the_end() {
+        for turns_per_s in [0.001, 500.0, 50_000.0] {
+            let began = Instant::now();
+            let (pacer, mut turns) = (Pacer::start(turns_per_s, began + Duration::from_millis(200)).unwrap(), 0.0);
+            while pacer.turn().await {
+                turns += 1.0;
+                assert!(turns <= (began.elapsed().as_secs_f64() * turns_per_s).ceil(), "{turns} at {turns_per_s}/s");
+            }
+            assert!((0.2..30.0).contains(&began.elapsed().as_secs_f64()));
+        }
+    }
+}
