@@ -67,6 +67,19 @@ impl<'a> ResponseMessage<'a> {
         let (id, response, controls) = decode_envelope(bytes, limits, |tlv| Response::decode(&tlv, limits))?;
         Ok(ResponseMessage { id, response, controls })
     }
+
+    /// Works like [`ResponseMessage::decode`], but neither checks nor returns an entry's
+    /// attributes.
+    pub fn decode_without_attributes(bytes: &'a [u8], limits: &Limits) -> Result<Self, MessageError> {
+        let (id, response, controls) = decode_envelope(bytes, limits, |tlv| match tlv.tag {
+            SEARCH_ENTRY => Ok(Response::SearchEntry(SearchEntry {
+                dn: tlv.reader().octets("objectName")?,
+                attributes: List::EMPTY,
+            })),
+            _ => Response::decode(&tlv, limits),
+        })?;
+        Ok(ResponseMessage { id, response, controls })
+    }
 }
 
 impl<'a> Response<'a> {

@@ -70,9 +70,11 @@ fn exercise(bytes: &[u8]) {
                 let _ = error.reply();
             }
         }
-        match ResponseMessage::decode(bytes, &limits) {
-            Ok(message) => assert!(message.controls.iter().count() == message.controls.len()),
-            Err(error) => assert!(error.cause.offset <= bytes.len(), "{error:?}"),
+        for decode in [ResponseMessage::decode, ResponseMessage::decode_without_attributes] {
+            match decode(bytes, &limits) {
+                Ok(message) => assert!(message.controls.iter().count() == message.controls.len()),
+                Err(error) => assert!(error.cause.offset <= bytes.len(), "{error:?}"),
+            }
         }
         values(bytes);
     });

@@ -139,6 +139,11 @@ fn check_response(id: i32, response: &Response<'_>, owned_controls: &[OwnedContr
     assert_eq!(next_message(message, usize::MAX), Ok(Some(message.len())));
     let decoded = ResponseMessage::decode(message, &LIMITS).unwrap();
     assert_eq!((decoded.id, &decoded.response, decoded.controls), (id, response, List::from(&controls)));
+    let mut outline = decoded;
+    if let Response::SearchEntry(entry) = &mut outline.response {
+        entry.attributes = List::EMPTY;
+    }
+    assert_eq!(ResponseMessage::decode_without_attributes(message, &LIMITS), Ok(outline));
 }
 
 /// Checks that a value survives encoding and decoding.

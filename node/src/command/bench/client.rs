@@ -74,7 +74,8 @@ impl Client {
         Ok(())
     }
 
-    /// Waits for at least one response and passes each complete response to `visit`.
+    /// Waits for at least one response and passes each complete response to `visit`. Entries come
+    /// without their attributes, because decoding those would count as the server's time.
     pub async fn receive(&mut self, mut visit: impl FnMut(&ResponseMessage<'_>)) -> io::Result<()> {
         loop {
             let mut any = false;
@@ -82,7 +83,7 @@ impl Client {
                 next_message(&self.input[self.consumed..], MESSAGE_BYTES).map_err(io::Error::other)?
             {
                 let bytes = &self.input[self.consumed..self.consumed + length];
-                visit(&ResponseMessage::decode(bytes, &Limits::DEFAULT).map_err(io::Error::other)?);
+                visit(&ResponseMessage::decode_without_attributes(bytes, &Limits::DEFAULT).map_err(io::Error::other)?);
                 self.consumed += length;
                 any = true;
             }
