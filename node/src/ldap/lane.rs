@@ -29,8 +29,9 @@ pub(super) struct Turn {
 
 /// The queue in which all long searches take turns.
 pub(super) struct Lane {
-    /// The number of requests started on all connections, except those that follow a long search.
-    begun: AtomicU64,
+    /// A slice makes this odd, and the next request makes it even again. Other requests only read
+    /// it, so the cores do not contend for it.
+    mark: AtomicU64,
     /// Held while one long search pauses.
     pausing: Semaphore,
     cores: Arc<Semaphore>,
@@ -44,7 +45,7 @@ impl Lane {
         let permits = || Arc::new(Semaphore::new(cores));
         let places = std::iter::repeat_with(permits).take(CLIENT_GROUPS).collect();
         Lane {
-            begun: AtomicU64::new(0),
+            mark: AtomicU64::new(0),
             pausing: Semaphore::new(1),
             cores: permits(),
             places,
@@ -62,20 +63,21 @@ impl Lane {
         Some(Turn { _place, _core: self.cores.clone().try_acquire_owned().ok()? })
     }
 
-    /// Counts the start of a request.
-    pub(super) fn count(&self) {
-        self.begun.fetch_add(1, Ordering::Relaxed);
+    /// Tells the running slices that a request has started.
+    pub(super) fn note_request(&self) {
+        let _ = self.mark.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |mark| (mark % 2 == 1).then(|| mark + 1));
     }
 
-    /// Returns the number of requests counted so far.
-    pub(super) fn begun(&self) -> u64 {
-        self.begun.load(Ordering::Relaxed)
+    /// Begins to watch for requests, and returns the mark for [`Lane::pause`].
+    pub(super) fn watch(&self) -> u64 {
+        self.mark.fetch_or(1, Ordering::Relaxed) | 1
     }
 
     /// Returns how long a long search must pause. `ran` is the duration of its last slice, and
-    /// `begun` is the value of [`Lane::begun`] before that slice.
-    pub(super) fn pause(&self, ran: Duration, begun: u64) -> Duration {
-        if self.begun() == begun { Duration::ZERO } else { ran.min(limits::SEARCH_SLICE) * limits::LONG_SEARCH_PAUSES }
+    /// `mark` is from before that slice.
+    pub(super) fn pause(&self, ran: Duration, mark: u64) -> Duration {
+        let was_alone = self.mark.load(Ordering::Relaxed) == mark;
+        if was_alone { Duration::ZERO } else { ran.min(limits::SEARCH_SLICE) * limits::LONG_SEARCH_PAUSES }
     }
 
     /// Pauses, and then waits for a turn.
@@ -103,11 +105,11 @@ mod tests {
         let started = Instant::now();
         let one = || async {
             for _ in 0..SLICES {
-                let begun = lane.begun();
+                let mark = lane.watch();
                 if others {
-                    lane.count();
+                    lane.note_request();
                 }
-                lane.turn("client", lane.pause(limits::SEARCH_SLICE, begun)).await;
+                lane.turn("client", lane.pause(limits::SEARCH_SLICE, mark)).await;
             }
         };
         futures_util::future::join_all((0..searches).map(|_| one())).await;
@@ -125,6 +127,21 @@ mod tests {
         drop(running);
         let turns = waiting.each_mut().map(|turn| turn.now_or_never());
         assert_eq!(turns.map(|turn| turn.is_some()), [false, false, false, true]);
+    }
+
+    #[test]
+    fn overlapping_slices_pause_for_the_requests_of_their_own_time() {
+        let lane = Lane::new(2);
+        let pauses = |mark| !lane.pause(limits::SEARCH_SLICE, mark).is_zero();
+        lane.note_request();
+        let (first, second) = (lane.watch(), lane.watch());
+        assert_eq!([first, second].map(pauses), [false, false]);
+        lane.note_request();
+        lane.note_request();
+        let third = lane.watch();
+        assert_eq!([first, second, third].map(pauses), [true, true, false]);
+        lane.note_request();
+        assert!(pauses(third));
     }
 
     #[tokio::test]

@@ -5,7 +5,7 @@ use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::groups::{Groups, Member, WithGroups};
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
-use crate::tree::name_cache::Ancestry;
+use crate::tree::name_cache::{Ancestry, LocalAncestry};
 use crate::tree::records::Records;
 use crate::tree::tables::ROOT_ID;
 use crate::tree::virtuals::{Virtual, Virtuals};
@@ -15,13 +15,12 @@ use bindery_model::filter::{AttributeTest, EntryValues, ResolvedFilter, Tri};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, Schema};
 use std::cell::OnceCell;
-use std::sync::Arc;
 
 /// The parent of a candidate, looked up when it is needed.
 pub(crate) struct Parent<'a> {
     pub(crate) view: &'a ReadView,
     pub(crate) id: u64,
-    pub(crate) ancestry: OnceCell<Option<Arc<Ancestry>>>,
+    pub(crate) ancestry: OnceCell<Option<LocalAncestry>>,
 }
 
 impl Parent<'_> {
@@ -34,7 +33,7 @@ impl Parent<'_> {
             let ancestry = self.view.ancestry(self.id)?;
             let _ = self.ancestry.set(ancestry);
         }
-        Ok(self.ancestry.get().and_then(|ancestry| ancestry.as_deref()))
+        Ok(self.ancestry.get().and_then(|ancestry| ancestry.as_deref()).map(|ancestry| &**ancestry))
     }
 
     /// Returns the parent's normalised DN, or `None` for the root.

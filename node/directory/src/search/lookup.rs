@@ -8,13 +8,12 @@ use crate::settings::Settings;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
-use crate::tree::name_cache::Ancestry;
+use crate::tree::name_cache::LocalAncestry;
 use crate::tree::records::Published;
 use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::dn::NormDn;
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::schema::AttrId;
-use std::sync::Arc;
 
 /// The credentials that a bind is checked against. Verifying a password costs much time and
 /// memory, so the caller does it on a bounded thread pool.
@@ -111,7 +110,7 @@ impl ReadView {
     }
 
     /// Returns the ancestry of entry `id`. The result is cached, so use this only for parents.
-    pub(crate) fn ancestry(&self, id: u64) -> Result<Option<Arc<Ancestry>>, DirectoryError> {
+    pub(crate) fn ancestry(&self, id: u64) -> Result<Option<LocalAncestry>, DirectoryError> {
         self.names.ancestry(&self.store, self.naming_generation, id)
     }
 

@@ -25,14 +25,14 @@ use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::name::Rdns;
-use crate::tree::name_cache::Ancestry;
+use crate::tree::name_cache::LocalAncestry;
 use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
 use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Assertion, ResolvedFilter, Tri};
 use std::cell::{Cell, OnceCell};
-use std::sync::Arc;
+use std::rc::Rc;
 
 /// The number of candidates between two calls of the caller's check, tens of microseconds of work.
 const CHECK_EVERY: u64 = 64;
@@ -211,7 +211,7 @@ struct Run<'a, 'k> {
     aliases: Option<&'a Special>,
     subentries: Option<&'a Special>,
     /// The id and ancestry of the last parent looked up. Consecutive entries are often siblings.
-    ancestry: Option<(u64, Arc<Ancestry>)>,
+    ancestry: Option<(u64, LocalAncestry)>,
     buffers: Buffers,
     /// The number of entries examined.
     looked_at: u64,
@@ -328,7 +328,7 @@ impl Run<'_, '_> {
         let parent = Parent { view: self.view, id: entry.parent(), ancestry: OnceCell::new() };
         match &self.ancestry {
             Some((id, ancestry)) if *id == parent.id => {
-                let _ = parent.ancestry.set(Some(Arc::clone(ancestry)));
+                let _ = parent.ancestry.set(Some(Rc::clone(ancestry)));
             }
             _ => {}
         }

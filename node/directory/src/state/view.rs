@@ -27,7 +27,8 @@ pub struct ReadView {
 }
 
 /// What all views of a version share. One reference count for all of it keeps the cores from
-/// contending for several.
+/// contending for several. The alignment keeps that count out of the fields' cache lines.
+#[repr(align(128))]
 pub struct Content {
     /// Tells this version from all others in the process. A log index cannot, since a repair may
     /// replace the store at the same index.

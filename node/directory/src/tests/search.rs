@@ -696,6 +696,33 @@ fn a_rename_changes_the_dns_of_descendants() {
     assert_eq!(find(&node.view()), "uid=u1,ou=Folk,dc=example,dc=com");
 }
 
+/// Each thread remembers a few parents by id, unless their DNs are very long.
+#[test]
+fn equal_ids_in_two_directories_keep_their_own_dns() {
+    let directories = ["a", "b"].map(|letter| {
+        let mut node = Node::new();
+        let add = |number: usize| {
+            let parent = format!("ou={},dc=example,dc=com", letter.repeat(1 + 20 * number));
+            let dn = format!("uid=u{number},{parent}");
+            node.add_ou(&parent).unwrap();
+            node.add_person(&dn).unwrap();
+            dn
+        };
+        let dns: Vec<_> = (0..64).map(add).collect();
+        (node, dns)
+    });
+    let find = |node: &Node, filter: &str| {
+        let (found, _) = Ask { filter, ..Ask::default() }.run(&node.view()).unwrap();
+        found.into_iter().map(|(dn, _)| dn).collect::<Vec<_>>()
+    };
+    for number in 0..64 {
+        for (node, dns) in directories.iter().flat_map(|own| [own, own]) {
+            assert_eq!(find(node, &format!("(uid=u{number})")), [dns[number].clone()]);
+        }
+    }
+    directories.iter().for_each(|(node, dns)| assert_eq!(&find(node, "(uid=*)"), dns));
+}
+
 #[test]
 fn plans_are_explained() {
     let mut node = people();

@@ -16,6 +16,9 @@ use bindery_model::schema::Schema;
 use bindery_store::View;
 use hashbrown::HashMap;
 use parking_lot::RwLock;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 const SHARDS: usize = 16;
@@ -24,6 +27,21 @@ const SHARDS: usize = 16;
 const SHARD_BYTES: usize = 256 << 10;
 /// The overhead of the map and the allocator for each cached [`Ancestry`].
 const OVERHEAD_BYTES: usize = 128;
+/// The number of parents that each thread remembers. Most directories have fewer busy ones.
+const RECENT_MAX: usize = 32;
+/// Threads remember no larger [`Ancestry`], because no budget covers what they hold.
+const RECENT_BYTES_MAX: usize = 2 << 10;
+
+/// A thread's handle on an ancestry. Cloning it writes to no memory that other cores read.
+pub type LocalAncestry = Rc<Arc<Ancestry>>;
+
+/// The serial number of a cache, a naming generation and an entry id.
+type RecentKey = (u64, u64, u64);
+
+thread_local! {
+    /// Spares most requests the lock of a shard, for which all cores would contend.
+    static RECENT: RefCell<[Option<(RecentKey, LocalAncestry)>; RECENT_MAX]> = RefCell::default();
+}
 
 /// The DN and the ancestors of an entry.
 #[derive(Debug, PartialEq, Eq)]
@@ -53,9 +71,18 @@ impl Ancestry {
 }
 
 /// The ancestries of parent entries. All versions of a directory share one cache.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct NameCache {
+    /// Tells this cache from all others in the process.
+    serial: u64,
     shards: [RwLock<Shard>; SHARDS],
+}
+
+impl Default for NameCache {
+    fn default() -> NameCache {
+        static CACHES: AtomicU64 = AtomicU64::new(0);
+        NameCache { serial: CACHES.fetch_add(1, Ordering::Relaxed), shards: Default::default() }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -95,7 +122,30 @@ impl NameCache {
 
     /// Returns the ancestry of `id`, or `None` if the entry does not exist. `generation` must be
     /// the naming generation of `records`.
-    pub fn ancestry(&self, records: &View, generation: u64, id: u64) -> Result<Option<Arc<Ancestry>>, DirectoryError> {
+    pub fn ancestry(&self, records: &View, generation: u64, id: u64) -> Result<Option<LocalAncestry>, DirectoryError> {
+        RECENT.with_borrow_mut(|recent| {
+            let (key, slot) = ((self.serial, generation, id), &mut recent[(id % RECENT_MAX as u64) as usize]);
+            if let Some((_, local)) = slot.as_ref().filter(|(own, _)| *own == key) {
+                return Ok(Some(Rc::clone(local)));
+            }
+            let Some(shared) = self.shared_ancestry(records, generation, id)? else { return Ok(None) };
+            if shared.bytes() > RECENT_BYTES_MAX {
+                return Ok(Some(Rc::new(shared)));
+            }
+            // Reuse the old handle's memory, so that a miss allocates nothing.
+            let mut local = slot.take().map_or_else(|| Rc::new(Arc::clone(&shared)), |(_, old)| old);
+            *Rc::make_mut(&mut local) = shared;
+            *slot = Some((key, Rc::clone(&local)));
+            Ok(Some(local))
+        })
+    }
+
+    fn shared_ancestry(
+        &self,
+        records: &View,
+        generation: u64,
+        id: u64,
+    ) -> Result<Option<Arc<Ancestry>>, DirectoryError> {
         // Walk up to the first cached ancestor, then fill the cache on the way down.
         let mut steps: Vec<(u64, String)> = Vec::new();
         let mut at = id;

@@ -238,7 +238,7 @@ impl Session {
             let buffer = std::mem::take(&mut self.input);
             let (begin, end) = (self.start, self.start + length);
             if !std::mem::take(&mut self.was_long) {
-                self.connection.server.lane.count();
+                self.connection.server.lane.note_request();
             }
             let message = &buffer[begin..end];
             if !self.followers.is_empty() {
@@ -290,6 +290,7 @@ impl Session {
                 }
             }
         }
+        self.connection.forget_view();
         // No budget covers the responses that wait here, so only small ones do.
         if (1..=limits::READ_BUFFER_BYTES).contains(&self.connection.output.len()) {
             client_threads::keep_step().await;
@@ -429,7 +430,6 @@ impl Session {
         if self.input.is_empty() && self.input.capacity() > self.buffers.kept_input_bytes {
             self.input = Vec::new();
         }
-        self.connection.forget_view();
         let timeout = self.reserve_input(was_full).await?;
         let read = match self.read_while_active().await {
             Some(read) => Some(read),

@@ -72,13 +72,13 @@ impl Session {
                     self.connection.turn = Some(turn);
                 }
             }
-            let (began, begun) = (Instant::now(), server.lane.begun());
+            let (began, mark) = (Instant::now(), server.lane.watch());
             slice = search.slice(&mut self.connection);
             self.connection.turn = None;
             slices = slices.saturating_add(1);
             self.was_long = slices >= limits::SHORT_SEARCH_SLICES;
             if self.was_long {
-                pause = server.lane.pause(began.elapsed(), begun);
+                pause = server.lane.pause(began.elapsed(), mark);
             }
             // The large entry is now in the output buffer. Send it before releasing its permit.
             if outgoing.is_some() {
