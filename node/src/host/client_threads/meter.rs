@@ -21,13 +21,13 @@ pub fn expect_long_work() {
     IS_LONG.set(true);
 }
 
-/// Runs `poll`, and returns its result with its cost.
-pub fn measure<T>(poll: impl FnOnce() -> T) -> (T, Cost) {
+/// Runs `poll` with the current time, and returns its result with its cost.
+pub fn measure<T>(poll: impl FnOnce(Instant) -> T) -> (T, Cost) {
     let (began, reads) = (Instant::now(), bindery_store::reads_by_this_thread());
     let recent = READING.get().filter(|(taken, _)| began - *taken <= READING_AGE_MAX);
     let reading = recent.unwrap_or_else(|| (began, cpu_time()));
     READING.set(Some(reading));
-    let result = poll();
+    let result = poll(began);
     let (ended, has_read) = (Instant::now(), bindery_store::reads_by_this_thread() != reads);
     let mut busy = ended - began;
     // On a busy machine, most slow polls have only been preempted.
@@ -53,11 +53,11 @@ mod tests {
     #[test]
     fn a_poll_pays_for_its_own_work_only() {
         let time = 20 * QUICK_POLL;
-        let ((), worked) = measure(|| {
+        let ((), worked) = measure(|_| {
             let until = cpu_time() + time;
             while cpu_time() < until {}
         });
-        let ((), waited) = measure(|| std::thread::sleep(time));
+        let ((), waited) = measure(|_| std::thread::sleep(time));
         assert!(worked.busy > time / 2 && waited.busy < time / 2, "{worked:?} {waited:?}");
     }
 }

@@ -13,7 +13,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
@@ -21,7 +21,12 @@ pub use self::meter::expect_long_work;
 use self::placement::Placement;
 pub use self::reactor::current_reactor;
 use self::reactor::{Reactor, Seat, Seats};
+use super::prefetch::prefetch;
 use super::runtime;
+
+/// After a longer wait, other connections may have displaced a task from the processor's cache. It
+/// would then wait for one line of its state after the other.
+const CACHED_FOR: Duration = Duration::from_millis(1);
 
 /// Owns the threads. Dropping it ends them, and all their tasks.
 pub struct ClientThreads {
@@ -122,7 +127,12 @@ impl Roaming {
 
     /// Polls the task. Resolves to true if it must move, and to false if it has ended.
     fn poll_until_move(&mut self, context: &mut Context<'_>) -> Poll<bool> {
-        let (poll, cost) = meter::measure(|| self.task.as_mut().poll(context));
+        let (poll, cost) = meter::measure(|now| {
+            if self.placement.waited(now) > CACHED_FOR {
+                prefetch(&*self.task);
+            }
+            self.task.as_mut().poll(context)
+        });
         if poll.is_ready() {
             return Poll::Ready(false);
         }
@@ -154,7 +164,6 @@ pub async fn keep_step() {
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
-    use std::time::Duration;
 
     use rustix::thread::sched_getaffinity;
 

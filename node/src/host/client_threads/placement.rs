@@ -55,6 +55,11 @@ impl Placement {
         Placement { points: 0, suits_reactor: false, last_ended: now, banned_until: now }
     }
 
+    /// Returns how long the connection has waited since its last poll.
+    pub fn waited(&self, now: Instant) -> Duration {
+        now - self.last_ended
+    }
+
     /// Records a poll, and returns whether the next one should run on a reactor.
     pub fn record(&mut self, Cost { began, ended, busy, work }: Cost) -> bool {
         if busy > QUICK_POLL {

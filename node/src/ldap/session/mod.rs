@@ -28,6 +28,7 @@ use super::op::search::Started;
 use super::respond::{self, Answer};
 use super::server::Server;
 use crate::host::client_threads;
+use crate::host::prefetch::prefetch;
 use crate::limits;
 use crate::net::transport::Transport;
 use crate::observe::activity::operations::Operation;
@@ -151,7 +152,10 @@ impl Session {
                     () = &mut stopped => None,
                 };
                 match read {
-                    Some(Ok(())) => client_threads::keep_step().await,
+                    Some(Ok(())) => {
+                        self.prefetch();
+                        client_threads::keep_step().await;
+                    }
                     Some(Err(End::Stalled)) if self.incoming.is_some() => {
                         return self.connection.log_closing("a large request arrives too slowly");
                     }
@@ -162,6 +166,17 @@ impl Session {
                 }
             }
         }
+    }
+
+    /// Lets the processor load what the response will need, while other connections read.
+    fn prefetch(&mut self) {
+        /// Enough for a person's entry.
+        const RESPONSE_BYTES: usize = 1536;
+        if let Some(tick) = &self.tick {
+            prefetch::<Sleep>(tick);
+        }
+        let space = self.connection.output.spare_capacity_mut();
+        prefetch(&space[..space.len().min(RESPONSE_BYTES)]);
     }
 
     /// Flushes the output and closes the connection.
