@@ -1,10 +1,12 @@
 //! Tests of the load generator, `bindery bench`.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::peons;
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, binary};
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, binary, signal};
+use rustix::process::Signal;
 use serde_json::Value;
 
 #[test]
@@ -25,6 +27,26 @@ fn test008_leaves_nothing_behind_and_a_rate_limits_the_requests() {
     assert_eq!(node.admin_ok(&["dump"]), before);
     let paced = &bench(&["search", "--connections", "2", "--rate", "50"])[0];
     assert!((10..=52).contains(&paced["operations"].as_u64().expect("a number")), "{paced}");
+}
+
+/// Each stall catches only one request in flight, but half of all requests fall due during stalls.
+#[test]
+fn a_stall_counts_for_all_requests_that_fall_due_during_it() {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let (node, arguments) = (&cluster.nodes[0], "bench search --connections 1 --rate 100 --seconds 3 -o json --url");
+    let mut bench = Command::new(binary());
+    bench.args(arguments.split(' ')).arg(node.ldap.to_string()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut bench = bench.spawn().expect("bindery runs");
+    while bench.try_wait().expect("waitable").is_none() {
+        for own in [Signal::STOP, Signal::CONT] {
+            signal(node.pid(), own);
+            std::thread::sleep(Duration::from_millis(300));
+        }
+    }
+    let output = bench.wait_with_output().expect("an output");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let outcome: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert!(outcome["latency_ms"]["p90"].as_f64() > Some(100.0), "{outcome}");
 }
 
 /// A 128 MiB node accepts a few hundred connections, which may be fewer than ten times the number

@@ -111,7 +111,7 @@ async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: 
     let pacer = pacer.transpose().map_err(BenchError::Timer)?;
     for (number, client) in (first..).zip(clients.drain(..)) {
         let (plan, people, total, pacer) = (shared_plan.clone(), people.clone(), total.clone(), pacer.clone());
-        tasks.spawn(async move { drive(&plan, &people, number, client, &total, pacer, end).await });
+        tasks.spawn(async move { drive(&plan, &people, number, client, &total, pacer.as_deref(), end).await });
     }
     while let Some(task) = tasks.join_next().await {
         clients.push(task.map_err(|error| BenchError::Data(error.to_string()))??);
@@ -128,7 +128,7 @@ async fn drive(
     number: u32,
     mut client: Client,
     total: &Mutex<Outcome>,
-    pacer: Option<Pacer>,
+    pacer: Option<&Pacer>,
     end: Instant,
 ) -> Result<Client, BenchError> {
     let mut workload = Workload::new(plan.kind, &plan.base, people, plan.people, number);
@@ -139,15 +139,17 @@ async fn drive(
     let mut next_id = 2;
     let mut wanted = plan.outstanding;
     loop {
-        // Waiting with requests in flight would add to their latency.
-        if let Some(pacer) = &pacer {
-            wanted = if sent.is_empty() && pacer.turn().await { plan.outstanding } else { 0 };
+        let mut due = None;
+        if let Some(pacer) = pacer {
+            // Waiting with requests in flight would add to their latency.
+            due = if sent.is_empty() { pacer.turn().await } else { None };
+            wanted = if due.is_some() { plan.outstanding } else { 0 };
         }
         let now = Instant::now();
         if now < end {
             for _ in 0..wanted {
                 workload.push(&mut client, next_id);
-                sent.push_back((next_id, now));
+                sent.push_back((next_id, due.unwrap_or(now)));
                 next_id = if next_id == i32::MAX { 2 } else { next_id + 1 };
             }
             client.send().await?;

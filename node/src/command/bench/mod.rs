@@ -60,7 +60,7 @@ pub struct BenchArgs {
     /// Duration of each measurement
     #[arg(long, value_name = "S", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
-    /// Send at most this many requests per second, to measure the latency below the peak
+    /// Send this many requests per second, and count their latency from when they were due
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
     /// Number of people in the directory: user.0 to user.(N-1)

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, timerfd_create, timerfd_settime};
@@ -18,35 +19,48 @@ const TICK_MIN: Duration = Duration::from_micros(100);
 const TICK_MAX: Duration = Duration::from_millis(2);
 
 /// Gives the connections turns, in the order in which they ask. Unused turns accumulate.
-#[derive(Clone)]
-pub struct Pacer(Arc<Semaphore>);
+pub struct Pacer {
+    turns: Semaphore,
+    taken: AtomicU64,
+    began: Instant,
+    tick: Duration,
+    turns_per_s: f64,
+}
 
 impl Pacer {
     /// Issues `turns_per_s` turns per second from now until `end`.
-    pub fn start(turns_per_s: f64, end: Instant) -> io::Result<Pacer> {
+    pub fn start(turns_per_s: f64, end: Instant) -> io::Result<Arc<Pacer>> {
         let tick = Duration::from_secs_f64(turns_per_s.recip()).clamp(TICK_MIN, TICK_MAX);
-        let tick = tick.try_into().expect("a tick is short");
+        let period = tick.try_into().expect("a tick is short");
         let (began, flags) = (Instant::now(), TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC);
         // The timer reads like a pipe. Registering it as an `AsyncFd` would need unsafe code.
         let mut timer = Receiver::from_owned_fd_unchecked(timerfd_create(TimerfdClockId::Monotonic, flags)?)?;
-        timerfd_settime(&timer, TimerfdTimerFlags::empty(), &Itimerspec { it_interval: tick, it_value: tick })?;
-        let pacer = Pacer(Arc::new(Semaphore::new(0)));
-        let turns = pacer.0.clone();
+        timerfd_settime(&timer, TimerfdTimerFlags::empty(), &Itimerspec { it_interval: period, it_value: period })?;
+        let pacer = Arc::new(Pacer { turns: Semaphore::new(0), taken: AtomicU64::new(0), began, tick, turns_per_s });
+        let own = pacer.clone();
         tokio::spawn(async move {
             let mut issued = 0;
             // A tick does not fill this buffer, which tells the runtime that no more is pending.
             while timer.read(&mut [0; 2 * size_of::<u64>()]).await.is_ok() && Instant::now() < end {
                 let due = (began.elapsed().as_secs_f64() * turns_per_s).ceil() as usize;
-                turns.add_permits(due - std::mem::replace(&mut issued, due));
+                own.turns.add_permits(due - std::mem::replace(&mut issued, due));
             }
-            turns.close();
+            own.turns.close();
         });
         Ok(pacer)
     }
 
-    /// Waits for a turn. Returns false if the measurement is over.
-    pub async fn turn(&self) -> bool {
-        self.0.acquire().await.map(|turn| turn.forget()).is_ok()
+    /// Waits for a turn, and returns the time of the tick that should have issued it. Returns
+    /// `None` if the measurement is over.
+    ///
+    /// Latency must count from that time. Otherwise a stalled server would delay only one request
+    /// per connection, and none of those that wait for a connection.
+    pub async fn turn(&self) -> Option<Instant> {
+        self.turns.acquire().await.ok()?.forget();
+        let offset_s = self.taken.fetch_add(1, Ordering::Relaxed) as f64 / self.turns_per_s;
+        let ticks = (offset_s / self.tick.as_secs_f64()).floor() + 1.0;
+        // A late tick also issues some turns of the next one.
+        Some((self.began + self.tick.mul_f64(ticks)).min(Instant::now()))
     }
 }
 
@@ -62,8 +76,8 @@ mod tests {
         loop {
             let began = Instant::now();
             for _ in 0..WAITS {
-                pacer.0.forget_permits(usize::MAX);
-                assert!(pacer.turn().await, "every series was too slow");
+                pacer.turns.forget_permits(usize::MAX);
+                assert!(pacer.turn().await.is_some(), "every series was too slow");
             }
             if began.elapsed() < WAITS * Duration::from_micros(500) {
                 break;
@@ -75,8 +89,12 @@ mod tests {
     async fn a_late_tick_makes_up_for_the_missed_turns() {
         let pacer = Pacer::start(50_000.0, Instant::now() + Duration::from_secs(60)).unwrap();
         std::thread::sleep(Duration::from_millis(20));
-        assert!(pacer.turn().await);
-        assert!(1 + pacer.0.available_permits() >= 1_000);
+        let mut due = vec![pacer.turn().await.unwrap() - pacer.began];
+        assert!(1 + pacer.turns.available_permits() >= 1_000);
+        while due.len() < 1_000 {
+            due.push(pacer.turn().await.unwrap() - pacer.began);
+        }
+        assert_eq!([due[0], due[4], due[6], due[999]], [100, 100, 200, 20_000].map(Duration::from_micros));
     }
 
     #[tokio::test]
@@ -84,7 +102,7 @@ mod tests {
         for turns_per_s in [0.001, 500.0, 50_000.0] {
             let began = Instant::now();
             let (pacer, mut turns) = (Pacer::start(turns_per_s, began + Duration::from_millis(200)).unwrap(), 0.0);
-            while pacer.turn().await {
+            while pacer.turn().await.is_some() {
                 turns += 1.0;
                 assert!(turns <= (began.elapsed().as_secs_f64() * turns_per_s).ceil(), "{turns} at {turns_per_s}/s");
             }
