@@ -25,14 +25,12 @@ use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::name::Rdns;
-use crate::tree::name_cache::LocalAncestry;
 use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
 use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Assertion, ResolvedFilter, Tri};
 use std::cell::{Cell, OnceCell};
-use std::rc::Rc;
 
 /// The number of candidates between two calls of the caller's check, tens of microseconds of work.
 const CHECK_EVERY: u64 = 64;
@@ -122,7 +120,6 @@ impl ReadView {
             // entries.
             aliases: if request.aliases.below { self.aliases()?.filter(|found| found.ids.is_some()) } else { None },
             subentries: self.subentries()?,
-            ancestry: None,
             buffers,
             looked_at: 0,
             entry_bytes: 0,
@@ -210,8 +207,6 @@ struct Run<'a, 'k> {
     /// Set if the search follows aliases below the base.
     aliases: Option<&'a Special>,
     subentries: Option<&'a Special>,
-    /// The id and ancestry of the last parent looked up. Consecutive entries are often siblings.
-    ancestry: Option<(u64, LocalAncestry)>,
     buffers: Buffers,
     /// The number of entries examined.
     looked_at: u64,
@@ -326,19 +321,7 @@ impl Run<'_, '_> {
         let entry =
             StoredEntry::parse(bytes).map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))?;
         let parent = Parent { view: self.view, id: entry.parent(), ancestry: OnceCell::new() };
-        match &self.ancestry {
-            Some((id, ancestry)) if *id == parent.id => {
-                let _ = parent.ancestry.set(Some(Rc::clone(ancestry)));
-            }
-            _ => {}
-        }
-        let end = self.test(id, &entry, &parent, sink)?;
-        if let Some(Some(ancestry)) = parent.ancestry.into_inner()
-            && self.ancestry.as_ref().is_none_or(|(id, _)| *id != parent.id)
-        {
-            self.ancestry = Some((parent.id, ancestry));
-        }
-        Ok(end)
+        self.test(id, &entry, &parent, sink)
     }
 
     fn test(
