@@ -67,7 +67,7 @@ impl Placement {
         }
         let pause_max = if self.suits_reactor { REACTOR_PAUSE_MAX } else { PAUSE_MAX };
         self.points = match work {
-            _ if ended < self.banned_until || began - self.last_ended > pause_max => 0,
+            _ if ended < self.banned_until || self.waited(began) > pause_max => 0,
             Work::Long => 0,
             Work::Disk => self.points.saturating_sub(DISK_POINTS),
             Work::Memory => POINTS_MAX.min(self.points + 1),

@@ -305,6 +305,7 @@ impl Session {
                 }
             }
         }
+        // The next read brings requests that may have arrived after this view's barrier.
         self.connection.forget_view();
         // No budget covers the responses that wait here, so only small ones do.
         if (1..=limits::READ_BUFFER_BYTES).contains(&self.connection.output.len()) {
