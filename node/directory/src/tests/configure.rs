@@ -5,7 +5,7 @@ use crate::change::op::bootstrap;
 use crate::change::op::configure;
 use crate::change::op::schema_add;
 use crate::change::op::schema_change;
-use crate::command::{FeatureRaise, Operation, SetAdmin, SetSetting, Suffix};
+use crate::command::{FeatureRaise, Operation, SchemaDrop, SetAdmin, SetSetting, Suffix};
 use OpErrorKind::*;
 
 fn configure(node: &mut Node, operation: Operation) -> Result<Done, OpError> {
@@ -218,7 +218,12 @@ fn schema_changes_cannot_invalidate_existing_entries() {
     use bindery_model::schema::DefinitionKind::{AttributeType, ObjectClass};
     let drop = |node: &Node, kind, name: &str| schema_change::prepare_drop(&node.view(), &ADMIN, kind, name);
     assert_eq!(drop(&node, AttributeType, "tree").unwrap_err().kind, UnwillingToPerform);
-    assert_eq!(drop(&node, ObjectClass, "treeLover").unwrap_err().kind, UnwillingToPerform);
+    let early = drop(&node, ObjectClass, "treeLover").unwrap_err();
+    let forced = SchemaDrop { kind: crate::state::meta::OBJECT_CLASS, name: "treeLover".into() };
+    let applied = configure(&mut node, Operation::SchemaDrop(forced)).unwrap_err();
+    assert_eq!([early.kind, applied.kind], [UnwillingToPerform; 2]);
+    assert_eq!(applied.diagnostic, "1 entries are of class treeLover");
+    assert!(early.diagnostic.starts_with(&format!("{}; delete them", applied.diagnostic)), "{early:?}");
     assert_eq!(drop(&node, ObjectClass, "person").unwrap_err().kind, UnwillingToPerform);
     // An operational attribute can be in use although no object class allows it.
     let mark = attribute

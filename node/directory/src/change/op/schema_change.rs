@@ -58,9 +58,9 @@ pub fn prepare_drop(
         }
     };
     if is_shipped {
-        return refuse(format!("{name} belongs to the server"));
+        return refuse(format!("{name} belongs to the server; only your own definitions can be dropped"));
     }
-    dropped(view.store(), view.schema(), view.indexes(), kind, name)?;
+    dropped(view.store(), view.schema(), view.indexes(), kind, name, |what, advice| format!("{what}; {advice}"))?;
     if let (DefinitionKind::AttributeType, Some(attribute)) = (kind, view.schema().attribute(name)) {
         refuse_named(view, attribute)?;
     }
@@ -103,7 +103,7 @@ fn refuse_named(view: &ReadView, attribute: &AttributeType) -> Result<(), OpErro
         None => Ok(()),
         Some(id) => {
             let dn = view.dn_of(id)?.unwrap_or_default();
-            refuse(format!("a value of {dn} is a name with {}", attribute.name()))
+            refuse(format!("a value of {dn} is a name with {}; change or delete that value first", attribute.name()))
         }
     }
 }
@@ -187,12 +187,16 @@ fn fits_class(before: &ObjectClass, after: &ObjectClass) -> Result<(), OpError> 
 }
 
 /// Returns `schema` without the definition `name`. Refuses one that may be in use.
+///
+/// `word` turns a reason and its advice into the refusal. Apply must omit the advice, because its
+/// texts cannot change.
 fn dropped(
     records: &impl Records,
     schema: &Schema,
     indexes: &Indexes,
     kind: DefinitionKind,
     name: &str,
+    word: fn(String, &str) -> String,
 ) -> Result<Schema, Stop> {
     let refused = |what: String| -> Result<Schema, Stop> { Ok(refuse(what)?) };
     let mut next = schema.clone();
@@ -205,18 +209,20 @@ fn dropped(
             }
             // Operational attributes need no object class to allow them.
             if attribute.is_operational() {
-                return refused(format!("{name} is operational, so that any entry may have it"));
+                return refused(word(format!("{name} is operational, so that any entry may have it"), "keep it"));
             }
             // No class allows the attribute, so only an extensibleObject can have it (RFC 4512
             // 4.3).
             if entries_of(records, schema, indexes, EXTENSIBLE_OBJECT)? > 0 {
-                return refused(format!("entries of class extensibleObject may have {name}"));
+                let advice = "keep it, or remove that class from all entries first";
+                return refused(word(format!("entries of class extensibleObject may have {name}"), advice));
             }
         }
         DefinitionKind::ObjectClass => {
             let entries = entries_of(records, schema, indexes, name)?;
             if entries > 0 {
-                return refused(format!("{entries} entries are of class {name}"));
+                let advice = "delete them, or remove the class from them, first";
+                return refused(word(format!("{entries} entries are of class {name}"), advice));
             }
         }
     }
@@ -253,7 +259,7 @@ pub(crate) fn drop(batch: &mut Batch, context: &Context, drop: SchemaDrop) -> Re
     };
     // `dropped` reads the `objectClass` index, which must include the changes of this batch.
     batch.deltas.write(&mut batch.txn)?;
-    let next = dropped(&batch.txn, &batch.config.schema, &batch.config.indexes, kind, &drop.name)?;
+    let next = dropped(&batch.txn, &batch.config.schema, &batch.config.indexes, kind, &drop.name, |what, _| what)?;
     put(batch, context, next)
 }
 
