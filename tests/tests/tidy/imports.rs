@@ -33,7 +33,7 @@ struct File {
     inline_depth: usize,
 }
 
-fn is_test(attributes: &[syn::Attribute]) -> bool {
+pub fn is_test(attributes: &[syn::Attribute]) -> bool {
     attributes.iter().filter_map(|attribute| attribute.meta.require_list().ok()).any(|list| {
         let condition = list.tokens.to_string().replace(' ', "");
         list.path.is_ident("cfg") && (condition == "test" || condition.starts_with("all(test,"))

@@ -1,8 +1,9 @@
 //! Checks the structure of the source: the order of crates and modules, the size of files and
-//! functions, and leftovers.
+//! functions, leftovers, and texts that must not change.
 
 mod imports;
 mod layers;
+mod refusals;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
