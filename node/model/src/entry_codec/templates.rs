@@ -62,7 +62,11 @@ impl Templates {
     ) -> Option<StoredAttribute<'a>> {
         // A copy can stay in registers.
         let mut own = rows.clone();
-        let other = own.find(|attribute| except.contains(&attribute.id) || !self.put(attribute, out));
+        // The presets hide many types from ordinary users. The mask spares most rows that list.
+        let bit = |id: &AttrId| 1_u64 << (id.0 % u64::BITS);
+        let mask = except.iter().fold(0, |mask, id| mask | bit(id));
+        let is_excepted = |id: &AttrId| mask & bit(id) != 0 && except.contains(id);
+        let other = own.find(|attribute| is_excepted(&attribute.id) || !self.put(attribute, out));
         *rows = own;
         other
     }
