@@ -62,7 +62,7 @@ impl Templates {
     ) -> Option<StoredAttribute<'a>> {
         // A copy can stay in registers.
         let mut own = rows.clone();
-        // The presets hide many types from ordinary users. The mask spares most rows that list.
+        // The presets hide many types from ordinary users. For most rows, the mask alone decides.
         let bit = |id: &AttrId| 1_u64 << (id.0 % u64::BITS);
         let mask = except.iter().fold(0, |mask, id| mask | bit(id));
         let is_excepted = |id: &AttrId| mask & bit(id) != 0 && except.contains(id);
