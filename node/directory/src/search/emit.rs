@@ -7,7 +7,7 @@ use crate::settings::is_respelled;
 use crate::state::view::ReadView;
 use crate::tree::out_of_line;
 use bindery_model::entry_codec::{
-    MAX_ENTRY_BYTES, OutOfLine, StoredAttribute, StoredEntry, Values, put_partial_attribute, put_value,
+    MAX_ENTRY_BYTES, OutOfLine, StoredAttribute, StoredEntry, TypeSet, Values, put_partial_attribute, put_value,
 };
 use bindery_model::schema::{AttrId, AttributeType};
 
@@ -41,7 +41,7 @@ pub(crate) struct Picker {
     made: Vec<u8>,
     /// Scratch space for the few attributes whose visibility differs from the rest of the current
     /// entry.
-    exceptions: Vec<AttrId>,
+    exceptions: TypeSet,
     /// Stored attributes that computed ones replace.
     skipped: Vec<AttrId>,
 }
@@ -99,12 +99,10 @@ impl Picker {
             return Ok(());
         }
         let sees_rest = rights.sees_rest();
-        self.exceptions.clear();
-        self.exceptions.extend(rights.exceptions());
         if sees_rest {
-            self.exceptions.extend(&self.skipped);
+            self.exceptions.assign(rights.exceptions().chain(self.skipped.iter().copied()));
         } else {
-            self.exceptions.retain(|id| !self.skipped.contains(id));
+            self.exceptions.assign(rights.exceptions().filter(|id| !self.skipped.contains(id)));
         }
         let (templates, is_plain) = (&view.config.plain_names.attributes, !types_only && !selection.tests_values());
         let (users, operationals) = (selection.all_user_attributes(), selection.all_operational_attributes());
@@ -119,7 +117,7 @@ impl Picker {
             } {
                 let is_detailed = rights.is_detailed(attribute.id());
                 let is_picked = (all || selection.names(attribute.id(), |options| attribute.has_options(options)))
-                    && (is_detailed || self.exceptions.contains(&attribute.id()) != sees_rest);
+                    && (is_detailed || self.exceptions.contains(attribute.id()) != sees_rest);
                 if !is_picked || is_plain && !is_detailed && templates.put(&attribute, &mut self.made) {
                     continue;
                 }

@@ -28,18 +28,20 @@
 //! encoding is deterministic.
 //!
 //! Read `encode` (the writer) and then `stored` (the reader). Both build on `varint` and `ber`.
-//! `templates` speeds up answers.
+//! `templates` and `type_set` speed up answers.
 
 mod ber;
 mod encode;
 mod stored;
 mod templates;
+mod type_set;
 mod varint;
 
 pub use ber::{element_bytes, put_partial_attribute, put_value};
 pub use encode::{encode, encode_partly};
 pub use stored::{Rows, StoredAttribute, StoredEntry, Undecoded, Values};
 pub use templates::Templates;
+pub use type_set::TypeSet;
 
 use crate::schema::AttrId;
 

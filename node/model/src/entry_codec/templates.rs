@@ -2,6 +2,7 @@
 
 use super::ber::{OCTET_STRING, SEQUENCE, SET, put_attribute_head};
 use super::stored::{Rows, StoredAttribute};
+use super::type_set::TypeSet;
 use crate::schema::AttrId;
 
 /// A copy of this fixed size needs no function call.
@@ -57,16 +58,12 @@ impl Templates {
     pub fn put_until<'a>(
         &self,
         rows: &mut Rows<'a>,
-        except: &[AttrId],
+        except: &TypeSet,
         out: &mut Vec<u8>,
     ) -> Option<StoredAttribute<'a>> {
         // A copy can stay in registers.
         let mut own = rows.clone();
-        // The presets hide many types from ordinary users. For most rows, the mask alone decides.
-        let bit = |id: &AttrId| 1_u64 << (id.0 % u64::BITS);
-        let mask = except.iter().fold(0, |mask, id| mask | bit(id));
-        let is_excepted = |id: &AttrId| mask & bit(id) != 0 && except.contains(id);
-        let other = own.find(|attribute| is_excepted(&attribute.id) || !self.put(attribute, out));
+        let other = own.find(|attribute| except.contains(attribute.id) || !self.put(attribute, out));
         *rows = own;
         other
     }
@@ -85,11 +82,12 @@ mod tests {
             given in prop::collection::vec((0..200_u32, prop::bool::weighted(0.02), prop_oneof![
                 30 => 1..40_usize, 5 => 90..140_usize, 1 => Just(0)
             ]), 0..120),
-            except in prop::collection::vec((0..200_u32).prop_map(AttrId), 0..4),
+            excepted in prop::collection::vec((0..200_u32).prop_map(AttrId), 0..4),
         ) {
             let names: Vec<_> = (0..198).map(|id| "n".repeat(1 + id % (NAME_BYTES_MAX + 1))).collect();
             let templates = Templates::new((0..).map(AttrId).zip(names.iter().map(String::as_str)));
-            let mut stored = Vec::new();
+            let (mut except, mut stored) = (TypeSet::default(), Vec::new());
+            except.assign(excepted);
             for (id, has_options, bytes) in given {
                 put_varint(u64::from(id) << 1 | u64::from(has_options), &mut stored);
                 if has_options {
@@ -103,7 +101,7 @@ mod tests {
             let (mut rows, mut out, mut expected) = (Rows { rest: &stored }, vec![9], vec![9]);
             for attribute in rows.clone() {
                 let name = names.get(attribute.id.0 as usize).filter(|name| name.len() <= NAME_BYTES_MAX);
-                match name.filter(|_| !except.contains(&attribute.id) && attribute.out_of_line.is_none()) {
+                match name.filter(|_| !except.contains(attribute.id) && attribute.out_of_line.is_none()) {
                     Some(name) => attribute.put_ber(name, &mut expected),
                     None => {
                         let other = templates.put_until(&mut rows, &except, &mut out);
