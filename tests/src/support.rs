@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::client::{Client, search};
+use crate::count::scaled;
 use crate::faulty_file::Rng;
 use crate::http;
 use crate::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
@@ -125,6 +126,20 @@ pub fn fails(output: &Output, part: &str) {
 pub fn succeeds(output: &Output, part: &str) {
     assert!(output.status.success(), "{}", text(output));
     has(&text(output), part);
+}
+
+/// A wait that takes longer than this counts as a hang.
+pub fn patience() -> Duration {
+    Duration::from_secs(scaled(60, 300) as u64)
+}
+
+#[track_caller]
+pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < patience(), "gave up waiting until {what}");
+        std::thread::sleep((began.elapsed() / 20).min(Duration::from_millis(200)));
+    }
 }
 
 /// Waits until `condition` holds. Panics with the node's log on timeout.

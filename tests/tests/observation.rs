@@ -1,24 +1,24 @@
 //! Metrics, health checks and logs.
 
-use std::time::{Duration, Instant};
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::http::{get, metric};
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::support::wait_until;
 use bindery_wire::request::ChangeOperation;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Polls `look` until it returns a value.
-fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < end, "timed out waiting until {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+/// Waits until the check for writes answers with `status`, and returns the text of that answer.
+fn await_write_check(http: SocketAddr, status: u16) -> String {
+    let mut answer = None;
+    wait_until(&format!("the check for writes answers {status}"), || {
+        answer = get(http, "/ready?write").ok().filter(|(own, _)| *own == status);
+        answer.is_some()
+    });
+    answer.unwrap().1
 }
 
 #[test]
@@ -100,8 +100,7 @@ fn without_a_quorum_a_node_is_ready_only_for_reads() {
     for other in (0..3).filter(|other| *other != alone) {
         cluster.nodes[other].kill();
     }
-    let (_, why) =
-        eventually("the node knows no leader", || get(http, "/ready?write").ok().filter(|(status, _)| *status == 503));
+    let why = await_write_check(http, 503);
     assert!(why.contains("no leader"), "{why}");
     assert_eq!(get(http, "/ready").unwrap().0, 200);
     let node = &cluster.nodes[alone];
@@ -120,11 +119,11 @@ fn without_a_quorum_a_node_is_ready_only_for_reads() {
     cluster.wait_ready(TIMEOUT);
     let alone = (cluster.leader() + 1) % 3;
     let http = cluster.nodes[alone].http;
-    eventually("writes are accepted", || get(http, "/ready?write").ok().filter(|(status, _)| *status == 200));
+    await_write_check(http, 200);
     for other in (0..3).filter(|other| *other != alone) {
         cluster.nodes[other].kill();
     }
-    eventually("the node knows no leader", || get(http, "/ready?write").ok().filter(|(status, _)| *status == 503));
+    await_write_check(http, 503);
     assert_eq!(get(http, "/ready").unwrap().0, 200);
 }
 
@@ -142,7 +141,7 @@ fn no_secret_is_ever_logged() {
     // Use a follower, so that secrets are also forwarded between nodes.
     let node = &cluster.nodes[(cluster.leader() + 1) % cluster.nodes.len()];
     node.admin_ok(&["config", "set", "log.access", "on"]);
-    eventually("the access log is on", || node.output().contains("the access log is on").then_some(()));
+    wait_until("the access log is on", || node.output().contains("the access log is on"));
 
     let mut client = Client::admin(node.ldap).unwrap();
     client.add_suffix().unwrap().ok();
@@ -183,7 +182,7 @@ fn no_secret_is_ever_logged() {
     }
 
     node.admin_ok(&["config", "unset", "log.access"]);
-    eventually("the access log is off", || node.output().contains("the access log is off").then_some(()));
+    wait_until("the access log is off", || node.output().contains("the access log is off"));
     let before = node.output().matches("bindery::access").count();
     client.search(&search(SUFFIX, "(uid=ada)")).unwrap().ok();
     assert_eq!(node.output().matches("bindery::access").count(), before);

@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 
 use bindery_tests::client::{Client, Outcome, search};
 use bindery_tests::process::{ProcessCluster, SUFFIX};
+use bindery_tests::support::wait_until;
 
 use crate::model::{self, Change, DN_REFERENCES, Entries, Model, differences, entries_of, is_under};
-use crate::support::{self, admin, await_voters, eventually, set, with_file};
+use crate::support::{self, admin, await_voters, set, with_file};
 
 pub fn send(client: &mut Client, change: &Change) -> io::Result<Outcome> {
     match change {
@@ -27,7 +28,7 @@ pub fn send(client: &mut Client, change: &Change) -> io::Result<Outcome> {
 /// Repeats a change until it has taken effect. Connects whenever `client` is empty.
 pub fn insist(client: &mut Option<Client>, address: SocketAddr, change: &Change) {
     let mut may_be_done = false;
-    eventually("a write succeeds", || {
+    wait_until("a write succeeds", || {
         *client = client.take().or_else(|| Client::admin(address).ok());
         let Some(connected) = client else { return false };
         match send(connected, change) {
@@ -122,7 +123,7 @@ impl Driver {
         let was_interrupted = std::thread::scope(|scope| {
             scope.spawn(|| insist(&mut None, address, &rename));
             let top = search(&new, "(objectClass=*)").base_only();
-            eventually("the rename is visible", || client.search(&top).unwrap().outcome.code == 0);
+            wait_until("the rename is visible", || client.search(&top).unwrap().outcome.code == 0);
             self.cluster.nodes[leader].kill();
             let was_interrupted = has_stale(&mut client);
             let found = client.search(&search(SUFFIX, "(objectClass=*)").attributes(&["memberOf"])).unwrap().ok();
@@ -150,7 +151,7 @@ impl Driver {
             let mut client = admin(node);
             let mut read = |filter: &str, attributes: &[&str]| {
                 let (request, mut found) = (search(SUFFIX, filter).attributes(attributes).strict(), None);
-                eventually("the node has caught up", || {
+                wait_until("the node has caught up", || {
                     found.insert(client.search(&request).unwrap()).outcome.code != 52
                 });
                 entries_of(&found.unwrap().ok().entries)

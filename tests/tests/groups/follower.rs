@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use bindery_tests::client::{Client, Entry, Search};
+use bindery_tests::support::patience;
 use bindery_wire::client::{Response, ResponseMessage};
 use bindery_wire::control::Control;
 use bindery_wire::control::persistent_search::{ChangeType, EntryChange, PersistentSearch};
 use bindery_wire::control::sync::{EntryState, SyncDone, SyncInfo, SyncMode, SyncRequest, SyncState};
 use bindery_wire::{Limits, oid::control};
-
-use crate::support::patience;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event {

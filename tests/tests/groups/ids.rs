@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{ProcessCluster, SUFFIX};
+use bindery_tests::support::wait_until;
 use bindery_wire::request::ChangeOperation::{Add, Delete};
 
 use crate::driver::send;
 use crate::model::{Change, entry};
-use crate::support::{admin, eventually, set};
+use crate::support::{admin, set};
 
 const POOL: &str = "cn=pool,dc=example,dc=com";
 
@@ -28,7 +29,7 @@ fn add_account(client: &mut Client, uid: &str, number: &str) {
 /// Takes a number as Samba does.
 fn take_from_pool(client: &mut Client) -> String {
     let mut number = String::new();
-    eventually("the client wins a number", || {
+    wait_until("the client wins a number", || {
         number = client.search(&search(POOL, "(cn=*)")).unwrap().ok().entries[0].values("uidNumber").remove(0);
         let next = (number.parse::<u32>().unwrap() + 1).to_string();
         let outcome = client.modify(POOL, &[(Delete, "uidNumber", &[&number]), (Add, "uidNumber", &[&next])]).unwrap();

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, Search, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ProcessCluster, SUFFIX};
+use bindery_tests::support::wait_until;
 use bindery_wire::client::write_request;
 use bindery_wire::control::persistent_search::{ChangeType, PersistentSearch};
 use bindery_wire::control::sync::EntryState::{Add, Delete, Modify};
@@ -13,7 +14,7 @@ use bindery_wire::request::{AbandonRequest, ChangeOperation, CompareRequest, Del
 
 use crate::follower::Event::{Changed, DeletePhaseDone, Done, Gone, Plain, PresentPhaseDone, Sync};
 use crate::follower::Follower;
-use crate::support::{admin, eventually, nodes, set, with_file};
+use crate::support::{admin, nodes, set, with_file};
 
 fn dn(uid: &str) -> String {
     format!("uid={uid},{SUFFIX}")
@@ -209,7 +210,7 @@ fn a_node_without_a_quorum_ends_idle_and_busy_followers() {
     let (idle_id, busy_id) = (idle.follow(&people()), busy.follow(&people()));
     cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
     let began = Instant::now();
-    eventually("the search ends", || {
+    wait_until("the search ends", || {
         round_trip(&mut busy);
         busy.has_news(busy_id)
     });

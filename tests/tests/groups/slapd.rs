@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX, free_port, signal};
+use bindery_tests::support::{patience, wait_until};
 use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::driver::Driver;
 use crate::model::{Change, WITNESS, differences, entries_of};
-use crate::support::{admin, eventually, patience, set};
+use crate::support::{admin, set};
 
 const PROGRAM: &str = "/usr/sbin/slapd";
 const SCHEMAS: &str = "/etc/ldap/schema";
@@ -53,13 +54,13 @@ impl Slapd {
         let mut command = Command::new(PROGRAM);
         command.args(["-d", "sync", "-h", &format!("ldap://{}", self.address), "-f"]).arg(folder.join("slapd.conf"));
         self.child = Some(command.stderr(log).spawn().unwrap());
-        eventually("slapd answers", || Client::admin(self.address).is_ok());
+        wait_until("slapd answers", || Client::admin(self.address).is_ok());
     }
 
     fn stop(&mut self) {
         let child = self.child.as_mut().unwrap();
         signal(child.id(), rustix::process::Signal::TERM);
-        eventually("slapd stops", || child.try_wait().unwrap().is_some());
+        wait_until("slapd stops", || child.try_wait().unwrap().is_some());
     }
 
     /// Counts how often slapd has received the entry that never changes.
@@ -72,7 +73,7 @@ impl Slapd {
     #[track_caller]
     fn assert_equals(&self, node: &Node) {
         let mut clients = [admin(node), Client::admin(self.address).unwrap()];
-        eventually("the node has caught up", || {
+        wait_until("the node has caught up", || {
             clients[0].search(&search(WITNESS, "(l=*)").strict()).unwrap().outcome.code == 0
         });
         let position = search(SUFFIX, "(objectClass=*)").base_only().attributes(&["contextCSN"]);

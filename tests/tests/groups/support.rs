@@ -2,26 +2,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use bindery_tests::client::Client;
-use bindery_tests::count::scaled;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster};
+use bindery_tests::support::{patience, wait_until};
 use serde_json::Value;
-
-/// A wait that takes longer than this counts as a hang.
-pub fn patience() -> Duration {
-    Duration::from_secs(scaled(60, 300) as u64)
-}
-
-#[track_caller]
-pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < patience(), "gave up waiting until {what}");
-        std::thread::sleep((began.elapsed() / 20).min(Duration::from_millis(200)));
-    }
-}
 
 /// Returns the binary of the first release, which `tests/tools/released` builds.
 pub fn released() -> Option<PathBuf> {
@@ -64,7 +49,7 @@ pub fn set(node: &Node, name: &str, value: &str) {
 /// Waits until all nodes vote, so that the cluster survives the loss of one.
 pub fn await_voters(cluster: &mut ProcessCluster) {
     cluster.wait_ready(patience());
-    eventually("all nodes vote", || {
+    wait_until("all nodes vote", || {
         let output = cluster.nodes[0].admin(&["status", "-o", "json"]);
         let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         let voters = status["nodes"].as_array().into_iter().flatten().filter(|node| node["voter"] == true);

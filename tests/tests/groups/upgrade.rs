@@ -15,6 +15,7 @@ use std::process::Command;
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{Node, ProcessCluster, SUFFIX, binary, stop_equal};
+use bindery_tests::support::wait_until;
 use bindery_wire::control::sync::{EntryState, SyncMode};
 use bindery_wire::oid::control::NO_OP;
 use bindery_wire::request::ChangeOperation::{Add, Delete};
@@ -22,7 +23,7 @@ use bindery_wire::request::ChangeOperation::{Add, Delete};
 use crate::driver::{Driver, insist, send, with_stale_member_of};
 use crate::follower::{Event, Follower};
 use crate::model::{Change, Model, WITNESS, entries_of, entry};
-use crate::support::{self, admin, await_voters, eventually, join_others, json, released, restore, with_file};
+use crate::support::{self, admin, await_voters, join_others, json, released, restore, with_file};
 
 const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/groups/released.backup.gz");
 const BACKUP_PEOPLE: usize = 200;
@@ -80,7 +81,7 @@ fn with_clients(driver: &mut Driver, work: impl FnOnce(&mut ProcessCluster) + Se
 }
 
 fn await_indexes(cluster: &ProcessCluster) {
-    eventually("the index is built", || cluster.nodes.iter().all(|node| has_indexes(node, &["member"])));
+    wait_until("the index is built", || cluster.nodes.iter().all(|node| has_indexes(node, &["member"])));
 }
 
 fn check_before_and_after_the_raise(mut driver: Driver) {
