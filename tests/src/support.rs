@@ -134,10 +134,15 @@ pub fn patience() -> Duration {
 }
 
 #[track_caller]
-pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+pub fn wait_until(what: &str, holds: impl FnMut() -> bool) {
+    wait_within(patience(), what, holds);
+}
+
+#[track_caller]
+pub fn wait_within(limit: Duration, what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < patience(), "gave up waiting until {what}");
+        assert!(began.elapsed() < limit, "gave up waiting until {what}");
         std::thread::sleep((began.elapsed() / 20).min(Duration::from_millis(200)));
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bindery_tests::client::{Client, search};
 use bindery_tests::http::{get, metric};
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
-use bindery_tests::support::wait_until;
+use bindery_tests::support::wait_within;
 use bindery_wire::request::ChangeOperation;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Waits until the check for writes answers with `status`, and returns the text of that answer.
 fn await_write_check(http: SocketAddr, status: u16) -> String {
     let mut answer = None;
-    wait_until(&format!("the check for writes answers {status}"), || {
+    wait_within(TIMEOUT, &format!("the check for writes answers {status}"), || {
         answer = get(http, "/ready?write").ok().filter(|(own, _)| *own == status);
         answer.is_some()
     });
@@ -141,7 +141,7 @@ fn no_secret_is_ever_logged() {
     // Use a follower, so that secrets are also forwarded between nodes.
     let node = &cluster.nodes[(cluster.leader() + 1) % cluster.nodes.len()];
     node.admin_ok(&["config", "set", "log.access", "on"]);
-    wait_until("the access log is on", || node.output().contains("the access log is on"));
+    wait_within(TIMEOUT, "the access log is on", || node.output().contains("the access log is on"));
 
     let mut client = Client::admin(node.ldap).unwrap();
     client.add_suffix().unwrap().ok();
@@ -182,7 +182,7 @@ fn no_secret_is_ever_logged() {
     }
 
     node.admin_ok(&["config", "unset", "log.access"]);
-    wait_until("the access log is off", || node.output().contains("the access log is off"));
+    wait_within(TIMEOUT, "the access log is off", || node.output().contains("the access log is off"));
     let before = node.output().matches("bindery::access").count();
     client.search(&search(SUFFIX, "(uid=ada)")).unwrap().ok();
     assert_eq!(node.output().matches("bindery::access").count(), before);
