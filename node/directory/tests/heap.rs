@@ -175,7 +175,7 @@ fn fill(node: &mut Node, folder: &Path, people: u64) {
     let trees = resolver.run(&sorting, refuse, || ()).unwrap();
     let (next_id, entries) = (trees.next_id(), trees.entries());
     let mut digests = Vec::new();
-    for (number, (part, mut framer)) in trees.parts(joined).unwrap().into_iter().zip(framers).enumerate() {
+    for (number, (part, mut framer)) in trees.parts(joined).into_iter().zip(framers).enumerate() {
         let mut emit = |items: &mut Vec<u8>| emit(number, items);
         part.run(&view, |tree, key, value| framer.push(tree, key, value, &mut emit)).unwrap();
         digests.push(framer.end(&mut emit).unwrap());

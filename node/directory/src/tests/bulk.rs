@@ -101,7 +101,7 @@ fn make_joined(node: &Node, terms: LoadTerms, entries: &[Add], checkers: usize, 
     let (next_id, entries) = (trees.next_id(), trees.entries());
     assert_eq!(entries, taken);
     let (mut digests, mut blocks) = (Vec::new(), Vec::new());
-    for (part, mut writer) in trees.parts(joined).unwrap().into_iter().zip(writers) {
+    for (part, mut writer) in trees.parts(joined).into_iter().zip(writers) {
         part.run(&node.view(), |tree, key, value| writer.push(tree, key, value)).unwrap();
         let (digest, own) = writer.end();
         digests.push(digest);

@@ -97,7 +97,7 @@ pub struct Checked {
     /// Normalised DN (root first) -> [`NameRecord`].
     pub(super) names: Sorted,
     /// (place, index key) -> ids, with one `Sorted` per sorter. See [`Postings`].
-    pub(super) postings: Later<Vec<Sorted>>,
+    pub(super) postings: Vec<Later<Sorted>>,
     /// Records of the `VALUES` tree.
     pub(super) values: Sorted,
     /// Values of unique attributes. `None` if no attribute is unique.
@@ -250,7 +250,7 @@ impl Checker {
         Ok(skeleton.len() as u64)
     }
 
-    /// Finishes sorting. The postings are finished on a background thread.
+    /// Finishes sorting. The postings are finished on background threads.
     ///
     /// # Errors
     /// Fails on an I/O error in a temporary file, or if the thread cannot be started.
@@ -260,7 +260,7 @@ impl Checker {
             names: names.finish()?,
             values: values.finish()?,
             unique: unique.map(UniqueValues::finish).transpose()?,
-            postings: Later::start(move || postings.finish())?,
+            postings: postings.finish()?,
         })
     }
 }

@@ -1,5 +1,5 @@
-//! Finishes a sort on a background thread. Meanwhile the load resolves DNs and builds the entry
-//! tree, which is mostly I/O-bound.
+//! Finishes a sort on a background thread. Meanwhile the load resolves DNs and builds the trees
+//! that do not need its result.
 
 use crate::error::DirectoryError;
 use bindery_store::StoreError;

@@ -4,6 +4,7 @@
 //! That costs a byte or two per posting instead of one sorter record. Where nearly all keys are
 //! distinct, gathering does not pay off, and each posting goes to the sorter as a *single*.
 
+use super::later::Later;
 use super::lists::{List, Lists};
 use super::merge::Merged;
 use super::short_keys::{ShortKey, ShortKeys, kind_of, short_key, with_bytes};
@@ -12,8 +13,9 @@ use crate::error::DirectoryError;
 use crate::index::list_builder::ListBuilder;
 use crate::index::varint::push_varint;
 use crate::whole::bundle::PARTS_MAX;
-use bindery_store::{Sorted, Sorter};
+use bindery_store::{Sorted, Sorter, StoreError};
 use hashbrown::HashMap;
+use std::sync::Arc;
 
 /// Number of postings that a lane samples before it decides whether gathering pays off.
 const SAMPLE_POSTINGS: usize = 8_192;
@@ -78,6 +80,18 @@ impl Lane {
         self.postings += postings;
         self.keys_bytes += keys_bytes;
         !tried && self.postings >= SAMPLE_POSTINGS && self.short.len() + self.long.len() > SAMPLE_POSTINGS / 4 * 3
+    }
+
+    /// Moves the keys and their lists to `sorter`. The lane belongs to the index at `place`.
+    fn spill(&mut self, place: usize, lists: &Lists, sorter: &mut Sorter) -> Result<(), StoreError> {
+        let (mut key, mut list) = (Vec::new(), Vec::new());
+        let mut push = |own: &[u8], of: List| {
+            lists.read(of, &mut list);
+            set_key(&mut key, place, own);
+            sorter.push(&key, &list)
+        };
+        self.short.drain(|own, of| with_bytes(own, |own| push(own, of)))?;
+        self.long.drain().try_for_each(|(own, of)| push(&own, of))
     }
 }
 
@@ -295,16 +309,10 @@ impl Postings {
 
     /// Moves the gathered lists to the sorters. `only` restricts this to one place and key kind.
     fn spill(&mut self, only: Option<(usize, u8)>) -> Result<(), DirectoryError> {
-        let Postings { singles: Singles { sorters, key, list, .. }, places, lists, keys_bytes, .. } = self;
+        let Postings { singles: Singles { sorters, .. }, places, lists, keys_bytes, .. } = self;
         for (place, IndexPostings { lanes, single_kinds, .. }) in places.iter_mut().enumerate() {
-            let mut push = |own: &[u8], of: List| {
-                lists.read(of, list);
-                set_key(key, place, own);
-                sorters[place % SORTERS].push(key, list)
-            };
             for lane in lanes.iter_mut().filter(|lane| only.is_none_or(|only| only == (place, lane.kind))) {
-                lane.short.drain(|own, of| with_bytes(own, |own| push(own, of)))?;
-                lane.long.drain().try_for_each(|(own, of)| push(&own, of))?;
+                lane.spill(place, lists, &mut sorters[place % SORTERS])?;
                 *keys_bytes -= std::mem::take(&mut lane.keys_bytes);
                 if *single_kinds & bit_of(lane.kind) != 0 {
                     (lane.short, lane.long) = Default::default();
@@ -318,13 +326,27 @@ impl Postings {
         Ok(())
     }
 
-    /// Returns each sorter's postings, ordered by place and key.
-    pub(super) fn finish(mut self) -> Result<Vec<Sorted>, DirectoryError> {
+    /// Returns each sorter's postings, ordered by place and key. Each sorter finishes on its own
+    /// thread, so that the slowest checker does not leave the other cores idle.
+    pub(super) fn finish(mut self) -> Result<Vec<Later<Sorted>>, DirectoryError> {
         for place in 0..self.places.len() {
             self.gather(place)?;
         }
-        self.spill(None)?;
-        let sorted = self.singles.sorters.into_iter().map(|sorter| Ok(sorter.finish()?));
+        let mut lanes: [Vec<(usize, Lane)>; SORTERS] = Default::default();
+        for (place, index) in self.places.into_iter().enumerate() {
+            lanes[place % SORTERS].extend(index.lanes.into_iter().map(|lane| (place, lane)));
+        }
+        let lists = Arc::new(self.lists);
+        let sorted = self.singles.sorters.into_iter().zip(lanes).map(|(mut sorter, lanes)| {
+            let lists = Arc::clone(&lists);
+            Later::start(move || {
+                for (place, mut lane) in lanes {
+                    lane.spill(place, &lists, &mut sorter)?;
+                }
+                drop(lists);
+                Ok(sorter.finish()?)
+            })
+        });
         sorted.collect()
     }
 }
@@ -436,12 +458,12 @@ impl Ids {
 /// place, key and value of each index record, ordered by place and key. `ids` is the load's
 /// half-open id range.
 pub(super) fn emit_all<E: From<DirectoryError>>(
-    all: Vec<Sorted>,
+    all: Vec<Later<Sorted>>,
     ids: (u64, u64),
     rejected: &Ordinals,
     mut emit: impl FnMut(usize, &[u8], &[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut merged = Merged::ahead(all)?;
+    let mut merged = Merged::ahead(all.into_iter().map(Later::get).collect::<Result<_, _>>()?)?;
     let mut list = ListBuilder::default();
     let mut present: Vec<u8> = Vec::new();
     let mut ids = Ids::new(ids);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// The sorted postings and out-of-line values, with one element per checker.
 #[derive(Default)]
 pub(super) struct Source {
-    pub(super) postings: Vec<Later<Vec<Sorted>>>,
+    pub(super) postings: Vec<Vec<Later<Sorted>>>,
     pub(super) values: Vec<Sorted>,
 }
 
@@ -52,21 +52,17 @@ impl Trees {
 
     /// Splits the trees into [`PARTS_MAX`](crate::bundle::PARTS_MAX) parts that can be emitted in
     /// parallel. The first part continues the joiner's output.
-    ///
-    /// # Errors
-    /// Fails if a temporary file cannot be read or written.
-    pub fn parts(self, joined: Joined) -> Result<Vec<Part>, DirectoryError> {
+    pub fn parts(self, joined: Joined) -> Vec<Part> {
         let Trees { source: Source { postings, values }, parents, names, first_id, end_id, sort_space, .. } = self;
         let (ids, rejected) = ((first_id, end_id), Arc::new(self.rejected));
         let named = Named { joined, parents, names, values, first_id, rejected: rejected.clone(), sort_space };
         let mut parts = vec![Part(Content::Named(Box::new(named)))];
-        let postings = postings.into_iter().map(|own| Ok(own.get()?.into_iter()));
-        let mut postings = postings.collect::<Result<Vec<_>, DirectoryError>>()?;
+        let mut postings: Vec<_> = postings.into_iter().map(Vec::into_iter).collect();
         for _ in 0..SORTERS {
             let postings = postings.iter_mut().filter_map(Iterator::next).collect();
             parts.push(Part(Content::Postings { postings, ids, rejected: rejected.clone() }));
         }
-        Ok(parts)
+        parts
     }
 }
 
@@ -77,7 +73,7 @@ enum Content {
     Named(Box<Named>),
     /// The index trees of one posting sorter.
     Postings {
-        postings: Vec<Sorted>,
+        postings: Vec<Later<Sorted>>,
         ids: (u64, u64),
         rejected: Arc<Ordinals>,
     },

@@ -66,7 +66,7 @@ fn make(work: &Work, input: impl BufRead + Send, output: &Output<'_>) -> Result<
     let (next_id, entries) = (trees.next_id(), trees.entries() - kept);
     let view = work.job.shared.parts.directory.view();
     work.job.counters.begin_phase(LoadPhase::Building, Trees::count(&view) as u64);
-    let parts = trees.parts(joined)?;
+    let parts = trees.parts(joined);
     let digests = std::thread::scope(|scope| {
         let making = makers.into_iter().zip(parts).map(|(maker, part)| {
             let view = &view;
