@@ -253,7 +253,7 @@ impl Checker {
     /// Finishes sorting. The postings are finished on background threads.
     ///
     /// # Errors
-    /// Fails on an I/O error in a temporary file, or if the thread cannot be started.
+    /// Fails on an I/O error in a temporary file, or if a thread cannot be started.
     pub fn finish(self) -> Result<Checked, DirectoryError> {
         let Collected { names, postings, values, unique, .. } = self.collected;
         Ok(Checked {

@@ -553,4 +553,21 @@ mod tests {
         }
         assert!(found == records, "{} records, of {}", found.len(), records.len());
     }
+
+    #[test]
+    fn a_sorter_that_fails_while_finishing_fails_its_part() {
+        let folder = tempfile::tempdir().unwrap();
+        let missing = folder.path().join("missing/run");
+        let sorters = std::array::from_fn(|_| Sorter::new(Arc::new(OsFiles), missing.clone(), 256 << 10));
+        let mut postings = Postings::new(1, sorters, 16 << 20, 8 << 10);
+        // These keys stay gathered until the end, and then overflow the first sorter.
+        for id in 1..2_000 {
+            postings.add(0, id, |own| own.push(format!("e{id:0300}").as_bytes())).unwrap();
+        }
+        let parts = postings.finish().unwrap().into_iter();
+        let emit = |own| emit_all(vec![own], (1, 2_000), &Ordinals::default(), |_, _, _| Ok::<_, DirectoryError>(()));
+        let outcomes: Vec<_> = parts.map(emit).collect();
+        let [Err(error), Ok(()), Ok(())] = &outcomes[..] else { panic!("{outcomes:?}") };
+        assert!(error.to_string().contains("create a sorted run"), "{error}");
+    }
 }
