@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::process::{binary, free_port, signal};
+use crate::process::{binary, free_port, is_free, signal};
 
 /// The time the demo may take to start, including its bulk load.
 const START_TIMEOUT: Duration = Duration::from_secs(900);
@@ -26,7 +26,7 @@ impl Demo {
         // below the ephemeral range, because starting nodes open many connections to each other.
         let port = loop {
             let port = free_port() % 5_000 + 2_000;
-            if (0..3).all(|i| std::net::TcpListener::bind(("127.0.0.1", port + i)).is_ok()) {
+            if (0..3).all(|i| is_free(port + i)) {
                 break port;
             }
         };

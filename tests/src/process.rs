@@ -1,6 +1,6 @@
 //! Clusters of real `bindery` processes that a test can start, kill, wipe and administer.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
@@ -48,6 +48,15 @@ pub fn binary() -> &'static Path {
 /// take the port of a killed node before it restarts.
 const PORTS: std::ops::Range<u32> = 24_000..32_000;
 
+/// Returns whether a server could listen on this loopback port.
+///
+/// The probe must not listen itself. A child that another thread is starting holds a copy of it
+/// for a moment, and a listening copy would keep the server out.
+pub(crate) fn is_free(port: u16) -> bool {
+    let probe = tokio::net::TcpSocket::new_v4().expect("a socket");
+    probe.set_reuseaddr(true).and_then(|()| probe.bind((Ipv4Addr::LOCALHOST, port).into())).is_ok()
+}
+
 /// Returns a different free loopback port on each call, outside the ephemeral range.
 pub fn free_port() -> u16 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
@@ -57,7 +66,7 @@ pub fn free_port() -> u16 {
     (0..count)
         .map(|_| start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % count + PORTS.start)
         .map(|port| port as u16)
-        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
+        .find(|port| is_free(*port))
         .expect("loopback has free ports")
 }
 
