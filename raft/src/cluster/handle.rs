@@ -7,6 +7,7 @@ use bindery_proto::raft::peer_server::PeerServer as PeerServiceServer;
 use bindery_proto::raft::raft_server::RaftServer as RaftServiceServer;
 use bytes::Bytes;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Duration, Instant};
 
@@ -58,15 +59,16 @@ impl Cluster {
     /// Starts the node and returns once its local data is open. Bootstrapping or joining continues
     /// in the background, and requires the caller to serve [`Cluster::routes`] at
     /// `options.advertise`.
-    pub async fn start(
+    pub fn start(
         options: Options,
         machine: Arc<dyn Machine>,
         network: Arc<dyn Network>,
         clock: Arc<dyn Clock>,
         randomness: Arc<dyn Randomness>,
-    ) -> Result<Cluster, StartError> {
-        let inner = start::start(options, machine, network, clock, randomness).await?;
-        Ok(Cluster { inner })
+    ) -> BoxFuture<'static, Result<Cluster, StartError>> {
+        // An `async fn` is compiled in each crate that awaits it, and this one reaches all of
+        // openraft. Boxed, it is compiled once, with this crate's optimisation level.
+        async { Ok(Cluster { inner: start::start(options, machine, network, clock, randomness).await? }) }.boxed()
     }
 
     /// Returns the gRPC services that the caller must serve at `options.advertise`.
