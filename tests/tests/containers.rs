@@ -120,10 +120,11 @@ impl Project {
         succeeded(&mut self.command(arguments))
     }
 
+    /// Runs a command in a node's container. The tests poll with this, so it bypasses Compose,
+    /// whose first version takes a second to start.
     fn bindery(&self, node: usize, arguments: &[&str]) -> Output {
-        let node = format!("node{node}");
-        let arguments = [&["exec", "-T", &node, "/bindery"][..], arguments].concat();
-        self.command(&arguments).output().expect("compose runs")
+        let mut command = self.in_folder("docker");
+        command.args(["exec", &self.container(node), "/bindery"]).args(arguments).output().expect("docker runs")
     }
 
     fn status(&self, node: usize) -> serde_json::Value {
@@ -155,7 +156,9 @@ impl Project {
     }
 
     fn container(&self, node: usize) -> String {
-        self.compose(&["ps", "-q", &format!("node{node}")]).trim().to_owned()
+        let labels = [format!("project={}", self.name), format!("service=node{node}"), "oneoff=False".to_owned()];
+        let filters = labels.map(|label| format!("--filter=label=com.docker.compose.{label}"));
+        succeeded(Command::new("docker").args(["ps", "-aq"]).args(filters)).trim().to_owned()
     }
 
     fn file(&self, name: &str) -> PathBuf {
