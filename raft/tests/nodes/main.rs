@@ -9,3 +9,6 @@ mod reads;
 mod support;
 mod syncs;
 mod throughput;
+
+/// Held by the tests that keep the cores busy and measure batches, whose size depends on timing.
+static CORES: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

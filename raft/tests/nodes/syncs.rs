@@ -93,6 +93,7 @@ async fn syncs_per_write(count: usize) -> f64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn many_clients_share_syncs_even_if_those_are_instant() {
+    let _cores = crate::CORES.lock().await;
     let ratios = [syncs_per_write(1).await, syncs_per_write(3).await];
     println!("syncs per write on one node and on three: {ratios:.3?}");
     assert!(ratios.iter().all(|ratio| *ratio < 0.1), "{ratios:?}");

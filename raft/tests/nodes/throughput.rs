@@ -31,6 +31,7 @@ async fn load(nodes: &Nodes, n: usize, clients: usize, time: Duration) -> f64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_proposers_commit_in_groups() {
+    let _cores = crate::CORES.lock().await;
     for log in [LogKind::Sled, LogKind::Segmented] {
         let nodes = Nodes::formed(3, |o| {
             o.log = log;
