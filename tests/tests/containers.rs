@@ -157,8 +157,8 @@ impl Project {
 
     fn container(&self, node: usize) -> String {
         let labels = [format!("project={}", self.name), format!("service=node{node}"), "oneoff=False".to_owned()];
-        let filters = labels.map(|label| format!("--filter=label=com.docker.compose.{label}"));
-        succeeded(Command::new("docker").args(["ps", "-aq"]).args(filters)).trim().to_owned()
+        let [project, service, regular] = labels.map(|label| format!("--filter=label=com.docker.compose.{label}"));
+        docker(&["ps", "-aq", &project, &service, &regular]).trim().to_owned()
     }
 
     fn file(&self, name: &str) -> PathBuf {
