@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
-use bindery_tests::support::{edit_config, eventually, found, load, people, text, with_tls};
+use bindery_tests::support::{edit_config, eventually, fails, found, load, people, succeeds, text, with_tls};
 use bindery_wire::request::ChangeOperation::Replace;
 
 /// Configures `nodes` nodes and starts the first three. Those list only each other as peers, while
@@ -143,6 +143,27 @@ fn an_outdated_peer_list_is_reported_and_its_correction_helps() {
     set_peers(&cluster, 1, &[1, 2]);
     cluster.nodes[1].start();
     eventually(&cluster.nodes[1], |node| found(node, "(uid=*)") == Some(2));
+}
+
+#[test]
+fn a_new_node_that_lists_no_member_is_reported_and_joins_after_the_correction() {
+    let mut cluster = first_of(with_tls(), &[&[1, 2]]);
+    cluster.nodes[1].start();
+    let (old, new) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let address = new.grpc.to_string();
+    eventually(new, |node| text(&node.admin(&["status"])).contains("waiting for node3"));
+    let why = "waiting for node3 to form the cluster; its cluster.peers must list members";
+    succeeds(&old.admin(&["member", "add", "node2", &address]), &format!("node2 has not joined yet: {why}"));
+    fails(&old.admin(&["member", "replace", "node1", "node2", &address]), &format!("has not joined ({why}"));
+    assert_eq!(members(&cluster, 0), [("node1".to_owned(), true), ("node2".to_owned(), false)]);
+
+    cluster.nodes[1].stop();
+    set_peers(&cluster, 1, &[0, 1]);
+    cluster.nodes[1].start();
+    wait_for(&cluster, "node2 votes", |members| members.contains(&("node2".to_owned(), true)));
+    let again = cluster.nodes[0].admin(&["member", "add", "node2", &address]);
+    succeeds(&again, "node2 is now a voter");
+    assert_eq!(String::from_utf8_lossy(&again.stderr), "");
 }
 
 #[test]

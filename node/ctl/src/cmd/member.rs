@@ -94,6 +94,9 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
             let reply = connection
                 .change(AddMemberRequest { name: name.clone(), address, replica }, Client::add_member)
                 .await?;
+            if !reply.trouble.is_empty() {
+                output::note(&format!("warning: {name} has not joined yet: {}", reply.trouble));
+            }
             match format {
                 Format::Json => output::json(&serde_json::json!({ "name": name, "voter": reply.voter })),
                 Format::Table => output::line(&match (replica, reply.voter) {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bindery_proto::admin::peer_client::PeerClient;
-use bindery_proto::admin::{AddMemberRequest, MemberReply, ReplaceMemberRequest, ReportRequest};
+use bindery_proto::admin::{AddMemberRequest, MemberReply, NodeStatus, ReplaceMemberRequest, ReportRequest};
 use bindery_raft::{ChangeError, Cluster, MemberStatus, Network};
 use tokio::time::Instant;
 use tonic::Status;
@@ -17,13 +17,15 @@ use crate::replica::machine::REMOVED_NODE;
 
 /// The timeout for one change. The leader needs a quorum of both the old and the new members.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+/// A node looks for the cluster five times a second, but waits a second for peers that are down.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// A new node may have to fetch the whole directory before it can vote.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3600);
 /// A replacement is given up if the new node or the leader is away for longer than a restart.
 const ABSENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check that the new node is still there.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// How often to check whether the new node has caught up.
+/// How often to check whether the new node has joined or caught up.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 fn change_deadline() -> Instant {
@@ -36,17 +38,24 @@ fn find(cluster: &Cluster, name: &str) -> Option<MemberStatus> {
 
 fn reply(cluster: &Cluster, id: u64) -> MemberReply {
     let voter = cluster.status().members.iter().any(|member| member.id == id && member.voter);
-    MemberReply { id, voter }
+    MemberReply { id, voter, ..MemberReply::default() }
 }
 
 pub async fn add(shared: &Shared, request: AddMemberRequest) -> Result<MemberReply, Status> {
-    let (cluster, AddMemberRequest { name, address, replica }) = (&shared.parts.cluster, request);
-    let id = cluster.add_member(&name, &address, replica, change_deadline()).await.map_err(convert::of_change)?;
+    let id = admit(shared, &request.name, &request.address, request.replica).await?;
+    let trouble = await_join(shared, &request.address).await.unwrap_or_default();
+    Ok(MemberReply { trouble, ..reply(&shared.parts.cluster, id) })
+}
+
+/// Makes a node a member, lifts a bar on its name, and returns its id.
+async fn admit(shared: &Shared, name: &str, address: &str, replica: bool) -> Result<u64, Status> {
+    let cluster = &shared.parts.cluster;
+    let id = cluster.add_member(name, address, replica, change_deadline()).await.map_err(convert::of_change)?;
     let flag = format!("{REMOVED_NODE}{name}");
     if shared.parts.directory.view().settings().value(&flag).is_some() {
         shared.set_flag(flag, false).await?;
     }
-    Ok(reply(cluster, id))
+    Ok(id)
 }
 
 /// Removes a member. Bars its name first, so that the node never has a chance to rejoin by itself.
@@ -67,7 +76,7 @@ pub async fn remove(shared: &Shared, name: &str) -> Result<MemberReply, Status> 
         let _ = shared.set_flag(flag, false).await;
     }
     removed.map_err(convert::of_change)?;
-    Ok(MemberReply { id, voter: false })
+    Ok(MemberReply { id, ..MemberReply::default() })
 }
 
 pub async fn promote(cluster: &Cluster, name: &str) -> Result<MemberReply, Status> {
@@ -92,18 +101,18 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
             _ => Err(Status::not_found(format!("{old} is not a member; see bindery member list"))),
         };
     };
-    let added = add(shared, AddMemberRequest { name: name.clone(), address, replica: leaving.replica }).await?;
-    await_catch_up(shared, &name).await.map_err(|why| {
+    let id = admit(shared, &name, &address, leaving.replica).await?;
+    await_catch_up(shared, &name, &address).await.map_err(|why| {
         Status::unknown(format!(
             "outcome unknown: {name} was admitted and {why}; {old} is still a member. Run the command again"
         ))
     })?;
     remove(shared, &old).await?;
-    Ok(reply(cluster, added.id))
+    Ok(reply(cluster, id))
 }
 
 /// Waits until the new member `name` votes or is a replica. The error says why it does not.
-async fn await_catch_up(shared: &Shared, name: &str) -> Result<(), &'static str> {
+async fn await_catch_up(shared: &Shared, name: &str, address: &str) -> Result<(), String> {
     let caught_up = async {
         while !find(&shared.parts.cluster, name).is_some_and(|member| member.voter || member.replica) {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -111,22 +120,46 @@ async fn await_catch_up(shared: &Shared, name: &str) -> Result<(), &'static str>
     };
     let stalled = async {
         let mut seen = Instant::now();
-        while seen.elapsed() < ABSENCE_TIMEOUT {
+        loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
-            if shared.parts.cluster.status().leader.is_some() && answers(shared, name).await {
-                seen = Instant::now();
+            let has_leader = shared.parts.cluster.status().leader.is_some();
+            match report(shared, address).await.filter(|_| has_leader) {
+                Some(node) if node.id.is_some() => seen = Instant::now(),
+                _ if seen.elapsed() < ABSENCE_TIMEOUT => {}
+                Some(node) => return format!("has not joined ({})", why_not_joined(&node)),
+                None => {
+                    return "cannot catch up, because it or the leader no longer answers (see bindery status)".into();
+                }
             }
         }
     };
     tokio::select! {
-        done = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up) => done.map_err(|_| "has not caught up yet"),
-        () = stalled => Err("cannot catch up, because it or the leader no longer answers (see bindery status)"),
+        done = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up) => done.map_err(|_| "has not caught up yet".into()),
+        why = stalled => Err(why),
     }
 }
 
-async fn answers(shared: &Shared, name: &str) -> bool {
-    let Some(member) = find(&shared.parts.cluster, name) else { return false };
-    let Ok(channel) = shared.parts.network.connect(&member.address) else { return false };
-    let mut client = PeerClient::new(channel);
-    matches!(tokio::time::timeout(ABSENCE_TIMEOUT, client.report(ReportRequest::default())).await, Ok(Ok(_)))
+/// Waits briefly for the admitted node at `address` to join, and returns why it does not. The
+/// leader cannot make it join: the node has to find the cluster through its own configuration.
+async fn await_join(shared: &Shared, address: &str) -> Option<String> {
+    let deadline = Instant::now() + JOIN_TIMEOUT;
+    let mut waiting = None;
+    while let Ok(Some(node)) = tokio::time::timeout_at(deadline, report(shared, address)).await {
+        if node.id.is_some() {
+            return None;
+        }
+        waiting = Some(node);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    waiting.as_ref().map(why_not_joined)
+}
+
+fn why_not_joined(node: &NodeStatus) -> String {
+    format!("{}; its cluster.peers must list members that it can reach", node.trouble)
+}
+
+async fn report(shared: &Shared, address: &str) -> Option<NodeStatus> {
+    let mut client = PeerClient::new(shared.parts.network.connect(address).ok()?);
+    let reply = tokio::time::timeout(ABSENCE_TIMEOUT, client.report(ReportRequest::default())).await;
+    Some(reply.ok()?.ok()?.into_inner())
 }
