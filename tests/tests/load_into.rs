@@ -1,6 +1,7 @@
 //! Loads into a non-empty directory. The node validates the whole input, then adds it in batches
 //! while other clients keep working.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -185,6 +186,29 @@ fn entries_may_precede_their_parents_and_skip_or_replace_existing_ones() {
     assert_eq!((&summary["added"], &summary["replaced"]), (&0.into(), &(deep.len() + 1).into()), "{summary}");
     assert_eq!(texts("second"), deep.len() + 1);
     cluster.equal_dumps();
+}
+
+#[test]
+fn a_load_begins_with_a_short_block_and_then_lengthens_them() {
+    const COUNT: usize = 1_500;
+    for existing in [&["--existing", "skip"][..], &["--mirror"]] {
+        let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+        let (node, file) = (&cluster.nodes[0], cluster.path().join("people.ldif"));
+        peons::people(1, &file);
+        load(node, &[text(&file)]);
+        peons::people(1 + COUNT, &file);
+        assert_eq!(load(node, &[existing, &[text(&file)]].concat())["added"], COUNT);
+
+        let history = node.admin_ok(&["history", "-o", "json"]);
+        let records = history.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).expect("JSON"));
+        let mut blocks = BTreeMap::<u64, usize>::new();
+        for record in records.filter(|record| record["kind"] == "add") {
+            *blocks.entry(record["index"].as_u64().expect("an index")).or_default() += 1;
+        }
+        let lengths: Vec<usize> = blocks.into_values().collect();
+        assert_eq!(lengths.iter().sum::<usize>(), COUNT, "{existing:?}");
+        assert!(lengths[0] <= 64 && lengths.iter().any(|length| *length > 64), "{existing:?}: {lengths:?}");
+    }
 }
 
 fn begin(node: &Node, arguments: &[&str]) -> Child {

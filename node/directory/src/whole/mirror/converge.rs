@@ -12,7 +12,7 @@ use super::target::{MirrorError, Refusal, Target};
 use super::wanted::{Wanted, find_dn};
 use crate::change::validate::has_value;
 use crate::command::{
-    Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ENTRIES_MAX, ExistingMode, Modify, ModifyDn, Operation,
+    Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ExistingMode, Modify, ModifyDn, Operation,
 };
 use crate::error::OpErrorKind;
 use crate::tree::name::Name;
@@ -232,7 +232,7 @@ struct Block<'a> {
 impl Block<'_> {
     fn push(&mut self, add: Add) -> Result<(), MirrorError> {
         let bytes = add.encoded_len();
-        if self.entries.len() == ENTRIES_MAX || self.bytes + bytes > self.bytes_max {
+        if self.entries.len() >= self.target.block_entries() || self.bytes + bytes > self.bytes_max {
             self.flush()?;
         }
         self.bytes += bytes;

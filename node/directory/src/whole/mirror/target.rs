@@ -10,6 +10,8 @@ use bindery_store::StoreError;
 pub trait Target {
     /// Returns the latest version, or fails if the load has been cancelled.
     fn view(&self) -> Result<ReadView, MirrorError>;
+    /// Returns how many entries the next block may have, at most `ENTRIES_MAX`.
+    fn block_entries(&self) -> usize;
     /// Applies an operation as the administrator, and waits until references have followed it.
     fn write(&self, operation: Operation) -> Result<Result<(), Refusal>, MirrorError>;
     /// Reports an entry that cannot be loaded.

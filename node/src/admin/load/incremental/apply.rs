@@ -20,11 +20,12 @@ use bindery_raft::{Cluster, ProposeError, Role};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, StreamExt};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::block::Block;
+use super::length::Length;
 use crate::admin::convert;
 use crate::admin::load::job::Options;
 use crate::admin::load::progress::{Counters, End, Problem, Replies, reply};
@@ -54,7 +55,7 @@ pub struct Stage {
 
 /// The outcome of one proposal.
 enum Outcome {
-    Done(Done),
+    Done { done: Done, index: u64 },
     Refused { error: OpError, entry: Option<u32> },
     Failed(ProposeError),
 }
@@ -87,8 +88,12 @@ impl Stage {
     }
 
     /// Proposes blocks until the input ends or fails. Waits for the blocks in flight even after a
-    /// failure, so that the counts are accurate.
-    pub async fn run(&self, mut blocks: mpsc::Receiver<Result<Block, String>>) -> Result<End, Status> {
+    /// failure, so that the counts are accurate. Keeps `length` up to date.
+    pub async fn run(
+        &self,
+        mut blocks: mpsc::Receiver<Result<Block, String>>,
+        length: &watch::Sender<Length>,
+    ) -> Result<End, Status> {
         let mut in_flight = FuturesOrdered::<BoxFuture<'_, Proposed>>::new();
         let (mut answered, mut alone) = (self.answered(), true);
         loop {
@@ -97,6 +102,9 @@ impl Stage {
                 biased;
                 Some(proposed) = in_flight.next(), if !in_flight.is_empty() => {
                     let took = proposed.took;
+                    if let Outcome::Done { index, .. } = proposed.outcome {
+                        length.send_modify(|length| *length = length.after(proposed.block.len(), index, took));
+                    }
                     let settled = self.settle(proposed, &mut in_flight).await;
                     alone = self.answered() == answered;
                     if !alone && settled.is_ok() {
@@ -161,7 +169,7 @@ impl Stage {
     async fn write(&self, unnumbered: Vec<u8>) -> Outcome {
         match self.writes.write_encoded(unnumbered, Instant::now() + BLOCK_TIMEOUT).await {
             Err(error) => Outcome::Failed(error),
-            Ok((Reply::Done(done), _)) => Outcome::Done(done),
+            Ok((Reply::Done(done), index)) => Outcome::Done { done, index },
             Ok((Reply::Refused { error, entry }, _)) => Outcome::Refused { error, entry },
         }
     }
@@ -171,14 +179,14 @@ impl Stage {
     where
         F: Future<Output = Proposed>,
     {
-        if let Outcome::Done(done) = &first.outcome {
+        if let Outcome::Done { done, .. } = &first.outcome {
             self.count(done);
             return if self.replies.is_closed() { self.leave(in_flight).await } else { Ok(()) };
         }
         let mut again = VecDeque::from([first]);
         while let Some(proposed) = in_flight.next().await {
             match &proposed.outcome {
-                Outcome::Done(done) => self.count(done),
+                Outcome::Done { done, .. } => self.count(done),
                 _ => again.push_back(proposed),
             }
         }
@@ -205,7 +213,7 @@ impl Stage {
         F: Future<Output = Proposed>,
     {
         while let Some(proposed) = in_flight.next().await {
-            if let Outcome::Done(done) = &proposed.outcome {
+            if let Outcome::Done { done, .. } = &proposed.outcome {
                 self.count(done);
             }
         }
@@ -233,7 +241,7 @@ impl Stage {
             }
             let Proposed { block, outcome, .. } = self.propose(block, self.options.existing).await;
             match outcome {
-                Outcome::Done(done) => {
+                Outcome::Done { done, .. } => {
                     self.count(&done);
                     failures = 0;
                 }

@@ -1,8 +1,10 @@
 //! Groups entries into blocks. Each block becomes one command in the log.
 
-use bindery_directory::command::{Add, ENTRIES_MAX};
+use bindery_directory::command::Add;
 use bindery_directory::{Placed, yield_cpu};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
+
+use super::length::Length;
 
 /// The upper bound on the block size. Only a block with a single entry can exceed it.
 const BYTES_MAX: usize = 4 << 20;
@@ -35,8 +37,8 @@ impl Block {
     }
 
     /// Returns whether an entry of size `bytes` has to go into the next block.
-    pub fn is_full_for(&self, bytes: usize, limit: usize) -> bool {
-        !self.is_empty() && (self.len() >= ENTRIES_MAX || self.bytes + bytes > limit)
+    pub fn is_full_for(&self, bytes: usize, limit: usize, length: Length) -> bool {
+        !self.is_empty() && (self.len() >= length.entries() || self.bytes + bytes > limit)
     }
 
     pub fn push(&mut self, line: u64, add: Add) {
@@ -55,8 +57,14 @@ impl Block {
     }
 }
 
-/// Sends `entries` in blocks of up to `limit` bytes. Stops early if the receiver is dropped.
-pub fn read(mut entries: Placed, limit: usize, blocks: &mpsc::Sender<Result<Block, String>>) {
+/// Sends `entries` in blocks of up to `limit` bytes and the current `length`. Stops early if the
+/// receiver is dropped.
+pub fn read(
+    mut entries: Placed,
+    limit: usize,
+    length: &watch::Receiver<Length>,
+    blocks: &mpsc::Sender<Result<Block, String>>,
+) {
     let mut block = Block::default();
     loop {
         yield_cpu();
@@ -69,7 +77,7 @@ pub fn read(mut entries: Placed, limit: usize, blocks: &mpsc::Sender<Result<Bloc
                 return;
             }
         };
-        let full = next.as_ref().is_none_or(|(_, add)| block.is_full_for(bytes_of(add), limit));
+        let full = next.as_ref().is_none_or(|(_, add)| block.is_full_for(bytes_of(add), limit, *length.borrow()));
         if full && !block.is_empty() && blocks.blocking_send(Ok(std::mem::take(&mut block))).is_err() {
             return;
         }
@@ -101,16 +109,16 @@ mod tests {
 
     #[test]
     fn a_block_is_bounded_by_entries_and_bytes() {
-        let mut block = Block::default();
-        assert!(!block.is_full_for(usize::MAX / 2, 100), "a single large entry is a block of its own");
-        for at in 0..ENTRIES_MAX {
-            assert!(!block.is_full_for(10, 1 << 20));
+        let (mut block, length) = (Block::default(), Length::default());
+        assert!(!block.is_full_for(usize::MAX / 2, 100, length), "a single large entry is a block of its own");
+        for at in 0..length.entries() {
+            assert!(!block.is_full_for(10, 1 << 20, length));
             block.push(at as u64, add("dc=x", 10));
         }
-        assert!(block.is_full_for(10, 1 << 20));
+        assert!(block.is_full_for(10, 1 << 20, length));
         let mut block = Block::default();
         block.push(1, add("dc=x", 600));
-        assert!(block.is_full_for(600, 1000));
+        assert!(block.is_full_for(600, 1000, length));
     }
 
     #[test]

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::apply::BLOCK_TIMEOUT;
+use super::length::Length;
 use crate::admin::load::job::Job;
 use crate::admin::load::progress::{Counters, End};
 
@@ -33,7 +34,8 @@ pub fn run(job: &Job, entries: Placed, space: &SortSpace, runtime: &Handle) -> R
     if let Err(error) = runtime.block_on(job.shared.parts.reads.read(ReadLevel::Strict, 0)) {
         return Err(Status::unavailable(format!("not applied: {error}")));
     }
-    let (counters, node) = (&job.counters, Node { job, runtime, has_written: Cell::new(false) });
+    let (counters, node) =
+        (&job.counters, Node { job, runtime, has_written: Cell::new(false), length: Cell::default() });
     let total = Counters::get(&counters.entries_read);
     counters.begin_phase(LoadPhase::Comparing, total);
     let mirror = match Mirror::survey(entries, space, &node) {
@@ -80,6 +82,7 @@ struct Node<'a> {
     job: &'a Job,
     runtime: &'a Handle,
     has_written: Cell<bool>,
+    length: Cell<Length>,
 }
 
 impl Target for Node<'_> {
@@ -90,7 +93,12 @@ impl Target for Node<'_> {
         Ok(self.job.shared.parts.directory.view())
     }
 
+    fn block_entries(&self) -> usize {
+        self.length.get().entries()
+    }
+
     fn write(&self, operation: Operation) -> Result<Result<(), Refusal>, MirrorError> {
+        let entries = if let Operation::AddBlock(block) = &operation { Some(block.entries.len()) } else { None };
         let writes = &self.job.shared.parts.writes;
         let command = Command { client: self.job.client.clone(), ..Command::new(&Identity::Admin, operation) };
         writes.require_free_space(&command)?;
@@ -99,7 +107,8 @@ impl Target for Node<'_> {
         self.has_written.set(true);
         let began = Instant::now();
         let written = self.runtime.block_on(writes.write_encoded(unnumbered, began + BLOCK_TIMEOUT));
-        let repair = match written.map_err(|error| MirrorError::Stopped(error.to_string()))?.0 {
+        let (reply, index) = written.map_err(|error| MirrorError::Stopped(error.to_string()))?;
+        let repair = match reply {
             Reply::Done(done) => done.repair,
             // This says nothing about the operation, so the mirror must not try another way.
             Reply::Refused { error, .. } if matches!(error.kind, OpErrorKind::Busy | OpErrorKind::Deferred) => {
@@ -107,6 +116,9 @@ impl Target for Node<'_> {
             }
             Reply::Refused { error, entry } => return Ok(Err(Refusal { error, entry })),
         };
+        if let Some(entries) = entries {
+            self.length.set(self.length.get().after(entries, index, began.elapsed()));
+        }
         while self.view()?.is_repairing(repair) {
             if began.elapsed() > REPAIR_TIMEOUT {
                 return Err(MirrorError::Stopped(

@@ -2,11 +2,13 @@
 //!
 //! `gather` validates the whole input and sorts parents before children. Only then does `block`
 //! group the entries into commands, which `apply` sends through the log alongside other writes.
-//! `mirror` takes their place if the directory is to become equal to the input.
+//! `mirror` takes their place if the directory is to become equal to the input. Either way,
+//! `length` keeps the commands short enough for those writes.
 
 mod apply;
 mod block;
 mod gather;
+mod length;
 mod mirror;
 
 pub use block::size as block_size;
@@ -16,7 +18,7 @@ use std::sync::Arc;
 use bindery_directory::bulk::SortSpace;
 use bindery_proto::admin::LoadPhase;
 use bindery_store::OsFiles;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tonic::Status;
 
 use super::job::Job;
@@ -67,6 +69,7 @@ pub async fn run(job: &Job, input: receive::Chunks) -> Result<End, Status> {
     }
     job.counters.begin_phase(LoadPhase::Applying, Counters::get(&job.counters.phase_done));
     let (blocks, taken) = mpsc::channel(BLOCK_QUEUE_LEN);
+    let (length, wanted) = watch::channel(length::Length::default());
     let block_bytes = job.options.block_bytes;
     let stage = apply::Stage::new(
         &job.shared.parts,
@@ -78,8 +81,8 @@ pub async fn run(job: &Job, input: receive::Chunks) -> Result<End, Status> {
     let runtime = tokio::runtime::Handle::current();
     // Allocating, encoding and freeing thousands of values would stall the threads that serve
     // clients.
-    let reading = background::start("load", move || block::read(placed, block_bytes, &blocks));
-    let adding = background::start("load", move || runtime.block_on(stage.run(taken)));
+    let reading = background::start("load", move || block::read(placed, block_bytes, &wanted, &blocks));
+    let adding = background::start("load", move || runtime.block_on(stage.run(taken, &length)));
     let (reading, adding) = match (reading, adding) {
         (Ok(reading), Ok(adding)) => (reading, adding),
         (Err(error), _) | (_, Err(error)) => return Ok(End::stopped(error.to_string())),
