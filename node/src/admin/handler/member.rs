@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use bindery_proto::admin::peer_client::PeerClient;
-use bindery_proto::admin::{AddMemberRequest, MemberReply, NodeStatus, ReplaceMemberRequest, ReportRequest};
-use bindery_raft::{ChangeError, Cluster, MemberStatus, Network};
+use bindery_proto::admin::{AddMemberRequest, MemberReply, NodeStatus, ReplaceMemberRequest};
+use bindery_raft::{ChangeError, Cluster, MemberStatus};
 use tokio::time::Instant;
 use tonic::Status;
 
+use super::status;
 use crate::admin::convert;
 use crate::admin::shared::Shared;
 use crate::replica::machine::REMOVED_NODE;
@@ -123,7 +123,8 @@ async fn await_catch_up(shared: &Shared, name: &str, address: &str) -> Result<()
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
             let has_leader = shared.parts.cluster.status().leader.is_some();
-            match report(shared, address).await.filter(|_| has_leader) {
+            let report = tokio::time::timeout(ABSENCE_TIMEOUT, status::ask(shared, address, false)).await;
+            match report.ok().and_then(Result::ok).filter(|_| has_leader) {
                 Some(node) if node.id.is_some() => seen = Instant::now(),
                 _ if seen.elapsed() < ABSENCE_TIMEOUT => {}
                 Some(node) => return format!("has not joined ({})", why_not_joined(&node)),
@@ -144,7 +145,7 @@ async fn await_catch_up(shared: &Shared, name: &str, address: &str) -> Result<()
 async fn await_join(shared: &Shared, address: &str) -> Option<String> {
     let deadline = Instant::now() + JOIN_TIMEOUT;
     let mut waiting = None;
-    while let Ok(Some(node)) = tokio::time::timeout_at(deadline, report(shared, address)).await {
+    while let Ok(Ok(node)) = tokio::time::timeout_at(deadline, status::ask(shared, address, false)).await {
         if node.id.is_some() {
             return None;
         }
@@ -156,10 +157,4 @@ async fn await_join(shared: &Shared, address: &str) -> Option<String> {
 
 fn why_not_joined(node: &NodeStatus) -> String {
     format!("{}; its cluster.peers must list members that it can reach", node.trouble)
-}
-
-async fn report(shared: &Shared, address: &str) -> Option<NodeStatus> {
-    let mut client = PeerClient::new(shared.parts.network.connect(address).ok()?);
-    let reply = tokio::time::timeout(ABSENCE_TIMEOUT, client.report(ReportRequest::default())).await;
-    Some(reply.ok()?.ok()?.into_inner())
 }

@@ -158,16 +158,18 @@ pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
     }
 }
 
+/// Returns what the node at `address` reports about itself. The caller must set a timeout.
+pub async fn ask(shared: &Shared, address: &str, activity: bool) -> Result<NodeStatus, String> {
+    let channel = shared.parts.network.connect(address).map_err(|error| error.to_string())?;
+    let reply = PeerClient::new(channel).report(ReportRequest { activity }).await;
+    reply.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
+}
+
 /// Asks a member for its status. The fields `voter`, `replica` and `matched` come from this node's
 /// Raft state, not from the member's reply.
 async fn report(shared: &Shared, member: &MemberStatus, cluster_id: &str, activity: bool) -> NodeStatus {
     let known = convert::member(member);
-    let asked = async {
-        let channel = shared.parts.network.connect(&member.address).map_err(|error| error.to_string())?;
-        let reply = PeerClient::new(channel).report(ReportRequest { activity }).await;
-        reply.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
-    };
-    let trouble = match tokio::time::timeout(REPORT_TIMEOUT, asked).await {
+    let trouble = match tokio::time::timeout(REPORT_TIMEOUT, ask(shared, &member.address, activity)).await {
         // Older versions do not report a cluster ID.
         Ok(Ok(report)) if !report.cluster_id.is_empty() && report.cluster_id != cluster_id => {
             format!(
