@@ -167,6 +167,58 @@ fn a_new_node_that_lists_no_member_is_reported_and_joins_after_the_correction() 
 }
 
 #[test]
+fn a_replica_stays_until_its_replacement_has_the_data() {
+    const PEOPLE: usize = 200;
+    let mut cluster = first_of(with_tls(), &[&[0, 1], &[1, 2]]);
+    load(&cluster.nodes[0], &people(PEOPLE));
+    cluster.nodes[1].start();
+    add(&cluster.nodes[0], &cluster.nodes[1], &["--replica"]);
+    cluster.nodes[1].stop();
+    // The new node knows only the member that is down.
+    cluster.nodes[2].start();
+    eventually(&cluster.nodes[2], |node| text(&node.admin(&["status"])).contains("not reached: node2"));
+    let address = cluster.nodes[2].grpc.to_string();
+    let command = ["member", "replace", "node2", "node3", &address];
+    fails(&cluster.nodes[0].admin(&command), "has not joined (no cluster found; not reached: node2");
+    assert_eq!(members(&cluster, 0).len(), 3);
+
+    cluster.nodes[2].stop();
+    set_peers(&cluster, 2, &[0, 2]);
+    cluster.nodes[2].start();
+    eventually(&cluster.nodes[2], |_| cluster.nodes[0].admin(&command).status.success());
+    assert_eq!(members(&cluster, 0), [("node1".to_owned(), true), ("node3".to_owned(), false)]);
+    cluster.nodes[0].kill();
+    eventually(&cluster.nodes[2], |node| found(node, "(uid=*)") == Some(PEOPLE));
+}
+
+#[test]
+fn a_replica_that_replaces_a_voter_gets_its_vote() {
+    let mut cluster = three_of(4);
+    cluster.nodes[3].start();
+    add(&cluster.nodes[0], &cluster.nodes[3], &["--replica"]);
+    cluster.nodes[2].kill();
+    let address = cluster.nodes[3].grpc.to_string();
+    eventually(&cluster.nodes[3], |_| {
+        cluster.nodes[0].admin(&["member", "replace", "node3", "node4", &address]).status.success()
+    });
+    wait_for(&cluster, "node3 has left", |members| members.len() == 3);
+    assert_eq!(members(&cluster, 0), ["node1", "node2", "node4"].map(|name| (name.to_owned(), true)));
+}
+
+#[test]
+fn adding_a_member_again_reports_the_role_that_it_keeps() {
+    let mut cluster = first_of(ClusterOptions::default(), &[&[0, 1]]);
+    cluster.nodes[1].start();
+    let (voter, replica) = (&cluster.nodes[0], &cluster.nodes[1]);
+    add(voter, replica, &["--replica"]);
+    let again = voter.admin(&["member", "add", "node2", &replica.grpc.to_string()]);
+    succeeds(&again, "node2 is already a replica; to make it a voter, run: bindery member promote node2");
+    let again = voter.admin(&["member", "add", "node1", &voter.grpc.to_string(), "--replica"]);
+    succeeds(&again, "node1 is already a voter, and stays one");
+    assert_eq!(members(&cluster, 0), [("node1".to_owned(), true), ("node2".to_owned(), false)]);
+}
+
+#[test]
 fn a_new_node_can_take_the_address_of_a_removed_one() {
     let mut cluster = first_of(with_tls(), &[&[0, 1], &[0, 2]]);
     cluster.nodes[0].stop();

@@ -223,6 +223,14 @@ impl Cluster {
         self.inner.promote_member(name, deadline).await
     }
 
+    /// Asks the member `id` whether it has all data up to the log index `index`. Returns `false`
+    /// if it does not answer. Works on any node.
+    pub async fn member_has_applied(&self, id: u64, index: u64) -> bool {
+        let Some(metrics) = self.inner.running().map(|running| running.metrics()) else { return false };
+        let Some(member) = metrics.membership_config.membership().get_node(&id) else { return false };
+        self.inner.has_applied(member, index).await
+    }
+
     /// Waits until consensus stops other than by [`Cluster::shutdown`], and returns the reason.
     /// The process should then exit.
     pub async fn failed(&self) -> String {

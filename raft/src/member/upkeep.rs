@@ -137,7 +137,7 @@ impl Inner {
 
     /// Returns whether `member` has all data up to `index`. Its log alone does not show that,
     /// because an entry may refer to data that the member has yet to fetch.
-    async fn has_applied(&self, member: &Member, index: u64) -> bool {
+    pub(crate) async fn has_applied(&self, member: &Member, index: u64) -> bool {
         let hello = self.find(member, &member.address).await;
         hello.is_some_and(|hello| !hello.incomplete && hello.applied.is_none_or(|applied| applied >= index))
     }

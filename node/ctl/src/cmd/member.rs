@@ -54,7 +54,7 @@ enum MemberAction {
     /// Replace a member, which may be down, with a new node
     ///
     /// Start the new node with an empty data directory first. The old member is removed once the
-    /// new one is a voter.
+    /// new one has all the data and, in place of a voter, votes.
     #[command(after_help = "Example:\n  bindery member replace node2 node4 node4:17389")]
     Replace {
         /// Name of the member to remove
@@ -100,7 +100,11 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
             match format {
                 Format::Json => output::json(&serde_json::json!({ "name": name, "voter": reply.voter })),
                 Format::Table => output::line(&match (replica, reply.voter) {
-                    (true, _) => format!("{name} is a replica"),
+                    (true, true) => format!("{name} is already a voter, and stays one"),
+                    (true, false) => format!("{name} is a replica"),
+                    (false, false) if reply.replica => {
+                        format!("{name} is already a replica; to make it a voter, run: bindery member promote {name}")
+                    }
                     (false, true) => format!("{name} is now a voter"),
                     (false, false) => format!("{name} is a member and becomes a voter once it has caught up"),
                 }),

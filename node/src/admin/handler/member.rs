@@ -37,8 +37,9 @@ fn find(cluster: &Cluster, name: &str) -> Option<MemberStatus> {
 }
 
 fn reply(cluster: &Cluster, id: u64) -> MemberReply {
-    let voter = cluster.status().members.iter().any(|member| member.id == id && member.voter);
-    MemberReply { id, voter, ..MemberReply::default() }
+    let member = cluster.status().members.into_iter().find(|member| member.id == id);
+    let (voter, replica) = member.map(|member| (member.voter, member.replica)).unwrap_or_default();
+    MemberReply { id, voter, replica, ..MemberReply::default() }
 }
 
 pub async fn add(shared: &Shared, request: AddMemberRequest) -> Result<MemberReply, Status> {
@@ -84,8 +85,8 @@ pub async fn promote(cluster: &Cluster, name: &str) -> Result<MemberReply, Statu
     Ok(reply(cluster, id))
 }
 
-/// Replaces a member. The new node becomes a voter before the old one is removed, so fault
-/// tolerance never drops.
+/// Replaces a member. The new node has all data and the old one's role before that is removed, so
+/// fault tolerance never drops.
 pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<MemberReply, Status> {
     let cluster = &shared.parts.cluster;
     let ReplaceMemberRequest { old, name, address } = request;
@@ -102,7 +103,11 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
         };
     };
     let id = admit(shared, &name, &address, leaving.replica).await?;
-    await_catch_up(shared, &name, &address).await.map_err(|why| {
+    // Admission does not change the role of a node that is already a member.
+    if !leaving.replica && reply(cluster, id).replica {
+        promote(cluster, &name).await?;
+    }
+    await_catch_up(shared, &name, &address, leaving.replica).await.map_err(|why| {
         Status::unknown(format!(
             "outcome unknown: {name} was admitted and {why}; {old} is still a member. Run the command again"
         ))
@@ -111,13 +116,26 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
     Ok(reply(cluster, id))
 }
 
-/// Waits until the new member `name` votes or is a replica. The error says why it does not.
-async fn await_catch_up(shared: &Shared, name: &str, address: &str) -> Result<(), String> {
-    let caught_up = async {
-        while !find(&shared.parts.cluster, name).is_some_and(|member| member.voter || member.replica) {
-            tokio::time::sleep(POLL_INTERVAL).await;
+/// Waits until the member `name` votes or, if it is to be a `replica`, has all data.
+async fn await_role(cluster: &Cluster, name: &str, replica: bool) {
+    // The goal stays fixed, so that the node reaches it under any load.
+    let mut goal = None;
+    loop {
+        match (find(cluster, name), cluster.status().commit) {
+            (Some(member), _) if member.voter => return,
+            (Some(member), Some(commit))
+                if replica && cluster.member_has_applied(member.id, *goal.get_or_insert(commit)).await =>
+            {
+                return;
+            }
+            _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
-    };
+    }
+}
+
+/// Works like [`await_role`], but gives up if the node cannot get there. The error says why.
+async fn await_catch_up(shared: &Shared, name: &str, address: &str, replica: bool) -> Result<(), String> {
+    let caught_up = await_role(&shared.parts.cluster, name, replica);
     let stalled = async {
         let mut seen = Instant::now();
         loop {
