@@ -18,7 +18,7 @@ use crate::tree::backlog::{Backlog, Change, Edit, Run, compare_tails, head_of};
 use bindery_model::entry::{Attribute, Entry};
 use bindery_model::schema::{AttrId, Schema};
 use bindery_store::{TreeId, WriteTxn};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 struct Delta {
     /// See [`head_of`]. It decides most comparisons without touching the key.
@@ -29,9 +29,12 @@ struct Delta {
     id: u64,
 }
 
-/// A tree's backlog is written when it has this many changes. That takes a few milliseconds, which
-/// other writes have to wait. A longer backlog would save little more.
+/// A tree's backlog is due when it has more changes. Other writes wait while it is written: a few
+/// milliseconds, or 100 if its pages are not cached. A longer backlog would save little more.
 const BACKLOG_CHANGES: usize = 1024;
+
+/// A batch with more changes to one tree writes them at once. A run would be a large second copy.
+const RUN_CHANGES_MAX: usize = 4 * BACKLOG_CHANGES;
 
 /// Room for the changes of a few entries to one tree.
 const USUAL_DELTAS: usize = 32;
@@ -200,9 +203,9 @@ impl Deltas {
         if self.backlog.bytes() >= self.bytes_max / 2 {
             self.write(txn)?;
         }
-        let mut limit = BACKLOG_CHANGES;
+        let (mut owed, mut due) = (0, BinaryHeap::new());
         for (tree, mut list) in self.lists {
-            if list.len() > BACKLOG_CHANGES {
+            if list.len() > RUN_CHANGES_MAX {
                 write_backlog(txn, &mut self.backlog, tree)?;
                 write(txn, [(tree, list)], &self.keys)?;
                 continue;
@@ -211,11 +214,17 @@ impl Deltas {
             let mut run = Run::with_capacity(list.len(), key_bytes, list.len());
             sorted(&mut list, &self.keys).for_each(|(key, changes)| run.push(key, changes));
             self.backlog.push(tree, run);
-            if self.backlog.of(tree).len() > limit {
-                write_backlog(txn, &mut self.backlog, tree)?;
-                // Many trees fill at the same pace. Leave the others to the next batches.
-                limit = 2 * BACKLOG_CHANGES;
+            owed += list.len();
+            let changes = self.backlog.of(tree).len();
+            if changes > BACKLOG_CHANGES {
+                due.push((changes, tree));
             }
+        }
+        // Many trees fill at the same pace. Writing about as much as the batch has added spreads
+        // them over several batches, and taking the longest first keeps each one bounded.
+        while let Some((changes, tree)) = due.pop().filter(|_| owed > 0) {
+            write_backlog(txn, &mut self.backlog, tree)?;
+            owed = owed.saturating_sub(changes);
         }
         Ok(self.backlog)
     }
@@ -316,4 +325,37 @@ fn differing_values<'a>(
             own.values[head..own.values.len() - tail].iter().collect(),
         )],
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bindery_store::{OsFiles, Store, StoreOptions};
+    use std::sync::Arc;
+
+    #[test]
+    fn a_batch_writes_about_as_much_as_it_adds() {
+        let folder = tempfile::tempdir().unwrap();
+        let options = StoreOptions { arena_bytes: 8 << 20, ..StoreOptions::default() };
+        let store = Store::open(Arc::new(OsFiles), &folder.path().join("store"), options).unwrap();
+        // The changes of one batch to each tree. Equal trees are due at the same moment.
+        let paces = [1_500, 700, 700, 700, 700, 700, 700, 64, 64, 64, 64, 1];
+        let trees = || (1000..).map(TreeId).zip(paces);
+        let added: usize = paces.iter().sum();
+        let mut backlog = Backlog::default();
+        for batch in 0..40 {
+            let offered = trees().map(|(tree, pace)| backlog.of(tree).len() + pace).collect::<Vec<_>>();
+            let mut deltas = Deltas::new(backlog, usize::MAX, Vec::new());
+            for (tree, pace) in trees() {
+                (batch * pace..(batch + 1) * pace).for_each(|id| deltas.push(tree, b"ekey", id as u64, Edit::AddNew));
+            }
+            let mut txn = store.begin();
+            backlog = deltas.finish(&mut txn).unwrap();
+            txn.commit(b"").unwrap();
+            let left: usize = trees().map(|(tree, _)| backlog.of(tree).len()).sum();
+            let (written, longest) = (offered.iter().sum::<usize>() - left, *offered.iter().max().unwrap());
+            assert!(written < added + longest, "batch {batch} wrote {written} changes");
+            assert!(longest <= 3 * BACKLOG_CHANGES, "batch {batch} met a backlog of {longest} changes");
+        }
+    }
 }
