@@ -7,7 +7,7 @@
 //!
 //! While LDAP clients are active on this node, only one block is in flight, and the load pauses
 //! after each block for as long as that block took. This leaves CPU time for searches and lets
-//! other writes through.
+//! other writes through. Writes through any node also limit the load to one block in flight.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -97,7 +97,9 @@ impl Stage {
         let mut in_flight = FuturesOrdered::<BoxFuture<'_, Proposed>>::new();
         let (mut answered, mut alone) = (self.answered(), true);
         loop {
-            let window = if alone && self.cluster.status().role == Role::Leader { IN_FLIGHT_MAX } else { 1 };
+            // A client whose write waits behind a block gets no answer, so `alone` misses it.
+            let overlaps = alone && !length.borrow().spares_writes() && self.cluster.status().role == Role::Leader;
+            let window = if overlaps { IN_FLIGHT_MAX } else { 1 };
             let halted = tokio::select! {
                 biased;
                 Some(proposed) = in_flight.next(), if !in_flight.is_empty() => {

@@ -15,6 +15,9 @@ const DELAY_TARGET: Duration = Duration::from_millis(200);
 const ENTRIES_MIN: usize = 64;
 /// One quick block may have been luck, so the next one is at most this many times as long.
 const GROWTH_MAX: usize = 4;
+/// A block may leave its index changes to the next ones, so it can look cheaper than it is. The
+/// average cost therefore covers about this many blocks.
+const AVERAGED_BLOCKS: u32 = 8;
 /// After another write, blocks stay short until they have taken this long in total. Rarer writes
 /// do not justify a slower load.
 const SHORT_AFTER_WRITE: Duration = Duration::from_secs(30);
@@ -28,6 +31,8 @@ pub struct Length {
     fitting: usize,
     /// Stands for the syncs and round trips, which a shorter block would not avoid.
     fastest: Duration,
+    /// The entries of recent blocks, and their time beyond the fastest. Older blocks weigh less.
+    recent: (usize, Duration),
     /// The log index of the last block. A gap reveals a write through any node.
     last_index: Option<u64>,
     short_for: Duration,
@@ -35,29 +40,54 @@ pub struct Length {
 
 impl Default for Length {
     fn default() -> Length {
-        Length { fitting: ENTRIES_MIN, fastest: Duration::MAX, last_index: None, short_for: SHORT_AT_START }
+        Length {
+            fitting: ENTRIES_MIN,
+            fastest: Duration::MAX,
+            recent: (0, Duration::ZERO),
+            last_index: None,
+            short_for: SHORT_AT_START,
+        }
     }
 }
 
 impl Length {
     pub fn entries(self) -> usize {
-        if self.short_for.is_zero() { ENTRIES_MAX } else { self.fitting }
+        if self.spares_writes() { self.fitting } else { ENTRIES_MAX }
+    }
+
+    /// Returns whether others write, or may do so for all that the load knows.
+    pub fn spares_writes(self) -> bool {
+        !self.short_for.is_zero()
     }
 
     /// Returns the limit after a block of `entries` has been committed at log index `index`, and
     /// applied, in `took`.
     pub fn after(self, entries: usize, index: u64, took: Duration) -> Length {
         let fastest = self.fastest.min(took);
-        let fitting = entries as u128 * (fastest + DELAY_TARGET).as_micros() / took.as_micros().max(1);
-        let fitting = usize::try_from(fitting).unwrap_or(usize::MAX).min(entries * GROWTH_MAX);
+        let (old_entries, old_cost) = self.recent;
+        let recent = (
+            old_entries - old_entries / AVERAGED_BLOCKS as usize + entries,
+            old_cost - old_cost / AVERAGED_BLOCKS + (took - fastest),
+        );
+        let by_last = scaled(entries, took, fastest + DELAY_TARGET);
+        let fitting = by_last.min(scaled(recent.0, recent.1, DELAY_TARGET)).min(entries * GROWTH_MAX);
         let others_wrote = self.last_index.is_some_and(|last| index.saturating_sub(last) > 1);
+        // Writes that arrive during a block show only with the next one, so a single slow block
+        // must not use up the time.
+        let left = self.short_for.saturating_sub(took.min(SHORT_AT_START / 2));
         Length {
             fitting: fitting.clamp(ENTRIES_MIN, ENTRIES_MAX),
             fastest,
+            recent,
             last_index: Some(index),
-            short_for: if others_wrote { SHORT_AFTER_WRITE } else { self.short_for.saturating_sub(took) },
+            short_for: if others_wrote { SHORT_AFTER_WRITE } else { left },
         }
     }
+}
+
+/// Returns how many entries fit into `target`, if `entries` take `time`.
+fn scaled(entries: usize, time: Duration, target: Duration) -> usize {
+    usize::try_from(entries as u128 * target.as_micros() / time.as_micros().max(1)).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -91,7 +121,7 @@ mod tests {
     fn the_length_follows_the_cost_of_an_entry() {
         let uncached = run(run(Length::default(), 5, CACHED), 1, UNCACHED);
         assert_eq!(uncached.entries(), 103);
-        assert_eq!(run(uncached, 2, CACHED).entries(), ENTRIES_MAX);
+        assert_eq!(run(uncached, 12, CACHED).entries(), ENTRIES_MAX);
     }
 
     #[test]
@@ -100,7 +130,18 @@ mod tests {
         let alone = run(Length::default(), 4, quiet);
         assert_eq!(alone.entries(), ENTRIES_MAX);
         let shared = run(alone, 1, UNCACHED);
-        assert_eq!([0, 80, 100].map(|blocks| run(shared, blocks, quiet).entries()), [164, 164, ENTRIES_MAX]);
+        assert_eq!([0, 80, 100].map(|blocks| run(shared, blocks, quiet).entries()), [121, 163, ENTRIES_MAX]);
+    }
+
+    #[test]
+    fn a_slow_first_block_does_not_hide_other_writes() {
+        assert_eq!(Length::default().after(ENTRIES_MIN, 1, Duration::from_secs(5)).entries(), 66);
+    }
+
+    #[test]
+    fn one_cheap_block_among_costly_ones_changes_little() {
+        let costly = run(run(Length::default(), 1, CACHED), 30, UNCACHED);
+        assert_eq!([costly.entries(), run(costly, 1, CACHED).entries()], [103, 118]);
     }
 
     #[test]
