@@ -23,6 +23,9 @@ const AVERAGED_BLOCKS: u32 = 8;
 const SHORT_AFTER_WRITE: Duration = Duration::from_secs(30);
 /// Likewise at the start, when the load does not know yet whether others write.
 const SHORT_AT_START: Duration = Duration::from_secs(1);
+/// The most that one block counts towards those times. Writes that arrive during a block show only
+/// with the next one, so a single slow block must not use them up.
+const COUNTED_MAX: Duration = Duration::from_millis(500);
 
 /// The limit on the entries of the next block.
 #[derive(Debug, Clone, Copy)]
@@ -72,9 +75,7 @@ impl Length {
         let by_last = scaled(entries, took, fastest + DELAY_TARGET);
         let fitting = by_last.min(scaled(recent.0, recent.1, DELAY_TARGET)).min(entries * GROWTH_MAX);
         let others_wrote = self.last_index.is_some_and(|last| index.saturating_sub(last) > 1);
-        // Writes that arrive during a block show only with the next one, so a single slow block
-        // must not use up the time.
-        let left = self.short_for.saturating_sub(took.min(SHORT_AT_START / 2));
+        let left = self.short_for.saturating_sub(took.min(COUNTED_MAX));
         Length {
             fitting: fitting.clamp(ENTRIES_MIN, ENTRIES_MAX),
             fastest,
@@ -121,7 +122,7 @@ mod tests {
     fn the_length_follows_the_cost_of_an_entry() {
         let uncached = run(run(Length::default(), 5, CACHED), 1, UNCACHED);
         assert_eq!(uncached.entries(), 103);
-        assert_eq!(run(uncached, 12, CACHED).entries(), ENTRIES_MAX);
+        assert_eq!([1, 10, 11].map(|blocks| run(uncached, blocks, CACHED).entries()), [324, 971, ENTRIES_MAX]);
     }
 
     #[test]
