@@ -1,8 +1,6 @@
 //! `bindery dump --from BACKUP` exports entries from a backup without a running node.
 
 use std::io::{BufWriter, Write};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use bindery_ctl::dump::{DumpArgs, Sink};
@@ -13,6 +11,7 @@ use bindery_model::ldif::Writer;
 use bindery_store::{OsFiles, StoreOptions};
 
 use super::restore::unpack;
+use super::scratch::Scratch;
 use super::support::print_error;
 use crate::admin;
 use crate::error::AnyError;
@@ -21,25 +20,6 @@ use crate::error::AnyError;
 const ARENA_BYTES: usize = 64 << 20;
 /// The size of the output buffer.
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// A private temporary directory that is removed on drop.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> Result<Scratch, AnyError> {
-        let path = std::env::temp_dir().join(format!("bindery-dump-{}", std::process::id()));
-        let made = std::fs::DirBuilder::new().mode(0o700).create(&path);
-        made.map_err(|error| format!("{}: {error} (set TMPDIR to use another location)", path.display()))?;
-        Ok(Scratch(path))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // Ignore errors. Leftover files use disk space, but only their owner can read them.
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
 
 /// An output that notices when its reader leaves, as `head` does.
 struct Output<'a> {
@@ -88,17 +68,17 @@ fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
         "" => None,
         text => Some(Filter::parse(text).map_err(|error| format!("{text}: {error}"))?),
     };
-    let scratch = Scratch::new()?;
+    let mut sink = args.sink()?;
+    let scratch = Scratch::new(&std::env::temp_dir())?;
     let store = StoreOptions { arena_bytes: ARENA_BYTES, ..StoreOptions::default() };
     let failed = |why: AnyError| format!("{}: {why}", backup.display());
     let mut file = std::fs::File::open(backup).map_err(|error| failed(error.into()))?;
-    let unpacked = unpack(&mut file, &scratch.0, store.clone()).map_err(failed)?;
+    let unpacked = unpack(&mut file, &scratch.path(), store.clone()).map_err(failed)?;
     unpacked.finish(|_| Applied::default()).map_err(|error| failed(error.into()))?;
     let options = DirectoryOptions { store, ..DirectoryOptions::default() };
-    let directory = Directory::open(Arc::new(OsFiles), &scratch.0, options)?;
+    let directory = Directory::open(Arc::new(OsFiles), &scratch.path(), options)?;
     let view = directory.view();
     let walk = Walk::new(view.clone(), &args.base)?;
-    let mut sink = args.sink()?;
     let mut writer = Writer::new(BufWriter::with_capacity(CHUNK_BYTES, Output { sink: &mut sink, is_closed: false }))
         .wrapping(!args.no_wrap);
     let entries = admin::write_ldif(&view, walk, filter.as_ref(), &mut writer);

@@ -1,6 +1,6 @@
-//! The subcommands that this crate implements, one per module, and their shared `support`. Start
-//! with `serve`, which runs a node. The commands that only call a running node are in
-//! `bindery_ctl`.
+//! The subcommands that this crate implements, one per module, and their helpers `support` and
+//! `scratch`. Start with `serve`, which runs a node. The commands that only call a running node
+//! are in `bindery_ctl`.
 
 pub mod bench;
 pub mod certs;
@@ -10,5 +10,6 @@ pub mod dump_backup;
 pub mod import_openldap;
 pub mod recover;
 pub mod restore;
+mod scratch;
 pub mod serve;
 pub mod support;

@@ -186,16 +186,17 @@ async fn run(args: &DemoArgs) -> Result<(), DemoError> {
 }
 
 fn home(dir: Option<&Path>) -> Result<Home, DemoError> {
-    use std::os::unix::fs::DirBuilderExt;
-    let (dir, temporary) = match dir {
-        Some(dir) => (std::path::absolute(dir).map_err(setup(dir))?, false),
-        None => (std::env::temp_dir().join(format!("bindery-demo-{}", std::process::id())), true),
+    use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+    // The data includes password hashes.
+    const PRIVATE: u32 = 0o700;
+    let Some(dir) = dir else {
+        let mode = std::fs::Permissions::from_mode(PRIVATE);
+        let made = tempfile::Builder::new().prefix("bindery-demo-").permissions(mode).tempdir();
+        return Ok(Home { dir: made.map_err(setup(&std::env::temp_dir()))?.keep(), temporary: true });
     };
-    let mut builder = std::fs::DirBuilder::new();
-    // The data includes password hashes. Reject a temporary directory that already exists, because
-    // another user could have created it.
-    builder.recursive(!temporary).mode(0o700).create(&dir).map_err(setup(&dir))?;
-    Ok(Home { dir, temporary })
+    let dir = std::path::absolute(dir).map_err(setup(dir))?;
+    std::fs::DirBuilder::new().recursive(true).mode(PRIVATE).create(&dir).map_err(setup(&dir))?;
+    Ok(Home { dir, temporary: false })
 }
 
 /// Checks the ports up front, because a node that cannot listen reports that only in its log.
