@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
@@ -227,6 +227,40 @@ fn a_deleted_subtree_is_restored_from_a_backup() {
     assert_eq!(uids(&one).len(), 1);
     let missing = offline(&["--base", "ou=nowhere,dc=example,dc=com"]);
     assert_eq!(missing.status.code(), Some(1));
+}
+
+#[test]
+fn scheduled_backups_wait_and_rotate_only_their_own_files() {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let folder = tempfile::tempdir().expect("a folder");
+    let expired = "directory-2001-01-01T000000Z.bindery";
+    let kept = [
+        "directory-2001-01-02T000000Z.bindery",
+        // The clock was wrong, but not that of the file server.
+        "directory-2999-01-01T000000Z.bindery",
+        // An administrator named these.
+        "directory-1.bindery",
+        "directory-before-upgrade.bindery",
+        "directory-before-upgrade.bindery.partial.x",
+    ];
+    for name in kept.iter().chain([&expired]) {
+        let file = std::fs::File::create(folder.path().join(name)).expect("a file");
+        file.set_modified(SystemTime::UNIX_EPOCH).expect("a time");
+    }
+    let mut job = Command::new(binary());
+    job.args(["backup", text(folder.path()), "--every", "1", "--keep", "3", "--data"]).arg(cluster.nodes[0].data());
+    let mut job = job.stderr(Stdio::null()).spawn().expect("bindery runs");
+    let end = Instant::now() + Duration::from_secs(60);
+    while folder.path().join(expired).exists() && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    // Names change every second, so a job that does not wait would rotate again.
+    std::thread::sleep(Duration::from_secs(2));
+    job.kill().and_then(|()| job.wait()).expect("the job ends");
+    let files = std::fs::read_dir(folder.path()).expect("a folder");
+    let names: BTreeSet<_> = files.map(|file| file.expect("a file").file_name().display().to_string()).collect();
+    assert!(kept.iter().all(|name| names.contains(*name)) && !names.contains(expired), "{names:?}");
+    assert_eq!(names.len(), kept.len() + 1, "{names:?}");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use time::OffsetDateTime;
 
 use super::single;
+use crate::cmd::sink::PARTIAL;
 use crate::connect::ConnectArgs;
 use crate::error::CtlError;
 use crate::output;
@@ -13,6 +14,8 @@ use crate::output;
 /// File names consist of this prefix, a timestamp and [`SUFFIX`], so they sort by age.
 const PREFIX: &str = "directory-";
 const SUFFIX: &str = ".bindery";
+/// The shape of the timestamp, where 0 stands for any digit.
+const TIMESTAMP_SHAPE: &str = "0000-00-00T000000Z";
 /// The delay after a failed backup. It is long enough for a cluster to finish starting.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
@@ -21,12 +24,11 @@ pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep
     let failed = |error: std::io::Error| CtlError::file(dir, &error);
     std::fs::create_dir_all(dir).map_err(failed)?;
     remove_partial_files(dir).map_err(failed)?;
+    // Count from the newest file, so that a restart does not change the schedule.
+    if let Some(newest) = backups(dir).map_err(failed)?.last() {
+        tokio::time::sleep(every.saturating_sub(age(newest, SystemTime::now()).map_err(failed)?)).await;
+    }
     loop {
-        // Count from the newest file, so that a restart does not change the schedule.
-        let present = backups(dir).map_err(failed)?;
-        if let Some(newest) = present.last() {
-            tokio::time::sleep(every.saturating_sub(age(newest, SystemTime::now()).map_err(failed)?)).await;
-        }
         let fresh = dir.join(name(OffsetDateTime::now_utc()));
         if let Err(error) = single::write(connect, &fresh, false).await {
             output::note(&format!("the backup failed: {error}\nretrying in {} s", RETRY_DELAY.as_secs()));
@@ -36,6 +38,9 @@ pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep
         for old in &expired(backups(dir).map_err(failed)?, &fresh, keep) {
             std::fs::remove_file(old).map_err(|error| CtlError::file(old, &error))?;
         }
+        // Files must not decide this pause. If a wrong clock made them look old, backups in quick
+        // succession would rotate out all earlier ones.
+        tokio::time::sleep(every).await;
     }
 }
 
@@ -43,14 +48,12 @@ pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep
 pub(super) fn list(dir: &Path) -> Result<(), CtlError> {
     let present = backups(dir).map_err(|error| CtlError::file(dir, &error))?;
     if present.is_empty() {
-        output::note(&format!("{} has no files named {PREFIX}*{SUFFIX}", dir.display()));
+        output::note(&format!("{} has no files named {PREFIX}TIME{SUFFIX}", dir.display()));
     }
     present.iter().try_for_each(|path| output::line(&path.display().to_string()))
 }
 
 /// Returns the age of a file, or zero if it is dated in the future because the clock was set back.
-/// Treating such a file as old would trigger backups in a tight loop and rotate out the older
-/// ones.
 fn age(file: &Path, now: SystemTime) -> std::io::Result<Duration> {
     Ok(now.duration_since(file.metadata()?.modified()?).unwrap_or_default())
 }
@@ -60,7 +63,7 @@ fn remove_partial_files(dir: &Path) -> std::io::Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if name.starts_with(PREFIX) && name.contains(&format!("{SUFFIX}.partial.")) {
+        if name.split_once(PARTIAL).is_some_and(|(complete, _)| is_scheduled(complete)) {
             std::fs::remove_file(path)?;
         }
     }
@@ -80,13 +83,19 @@ fn name(at: OffsetDateTime) -> String {
     )
 }
 
+/// Returns whether [`name`] could have made this name. Other files belong to the administrator.
+fn is_scheduled(name: &str) -> bool {
+    let timestamp = name.strip_prefix(PREFIX).and_then(|rest| rest.strip_suffix(SUFFIX)).unwrap_or_default();
+    timestamp.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).eq(TIMESTAMP_SHAPE.chars())
+}
+
 /// Lists the complete backups, oldest first.
 fn backups(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if name.starts_with(PREFIX) && name.ends_with(SUFFIX) {
+        if is_scheduled(name) {
             found.push(path);
         }
     }
