@@ -219,6 +219,17 @@ fn adding_a_member_again_reports_the_role_that_it_keeps() {
 }
 
 #[test]
+fn a_member_that_is_catching_up_is_not_reported_as_a_replica() {
+    // The new node lists only a node that never runs, so it cannot catch up.
+    let mut cluster = first_of(with_tls(), &[&[1, 2]]);
+    cluster.nodes[1].start();
+    let (voter, new) = (&cluster.nodes[0], &cluster.nodes[1]);
+    add(voter, new, &[]);
+    let again = voter.admin(&["member", "add", "node2", &new.grpc.to_string(), "--replica"]);
+    succeeds(&again, "node2 is already a member, and becomes a voter once it has caught up");
+}
+
+#[test]
 fn a_new_node_can_take_the_address_of_a_removed_one() {
     let mut cluster = first_of(with_tls(), &[&[0, 1], &[0, 2]]);
     cluster.nodes[0].stop();

@@ -101,8 +101,11 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
                 Format::Json => output::json(&serde_json::json!({ "name": name, "voter": reply.voter })),
                 Format::Table => output::line(&match (replica, reply.voter) {
                     (true, true) => format!("{name} is already a voter, and stays one"),
+                    (true, false) if reply.replica == Some(false) => {
+                        format!("{name} is already a member, and becomes a voter once it has caught up")
+                    }
                     (true, false) => format!("{name} is a replica"),
-                    (false, false) if reply.replica => {
+                    (false, false) if reply.replica() => {
                         format!("{name} is already a replica; to make it a voter, run: bindery member promote {name}")
                     }
                     (false, true) => format!("{name} is now a voter"),

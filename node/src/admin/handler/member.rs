@@ -39,7 +39,7 @@ fn find(cluster: &Cluster, name: &str) -> Option<MemberStatus> {
 fn reply(cluster: &Cluster, id: u64) -> MemberReply {
     let member = cluster.status().members.into_iter().find(|member| member.id == id);
     let (voter, replica) = member.map(|member| (member.voter, member.replica)).unwrap_or_default();
-    MemberReply { id, voter, replica, ..MemberReply::default() }
+    MemberReply { id, voter, replica: Some(replica), ..MemberReply::default() }
 }
 
 pub async fn add(shared: &Shared, request: AddMemberRequest) -> Result<MemberReply, Status> {
@@ -104,7 +104,7 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
     };
     let id = admit(shared, &name, &address, leaving.replica).await?;
     // Admission does not change the role of a node that is already a member.
-    if !leaving.replica && reply(cluster, id).replica {
+    if !leaving.replica && reply(cluster, id).replica() {
         promote(cluster, &name).await?;
     }
     await_catch_up(shared, &name, &address, leaving.replica).await.map_err(|why| {
