@@ -12,8 +12,9 @@ use bindery_proto::raft::meeting_client::MeetingClient;
 use bindery_proto::raft::{HelloRequest, JoinRequest, Member};
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_wire::filter::Assertion;
 use bindery_wire::oid::extended::START_TLS;
-use bindery_wire::request::{ExtendedRequest, Request};
+use bindery_wire::request::{CompareRequest, ExtendedRequest, Request};
 use hyper_util::rt::TokioIo;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
@@ -346,6 +347,27 @@ fn start_tls_in_and_out_of_order() {
     let first = client.receive().expect("an answer");
     let first = String::from_utf8_lossy(&first);
     assert!(first.contains("nothing may follow StartTLS"), "{first}");
+}
+
+#[test]
+fn a_request_after_start_tls_does_not_share_the_view_of_one_before() {
+    let cluster = cluster(1);
+    let (node, ca) = (&cluster.nodes[0], cluster.certificates().join("ca.crt"));
+    let mut admin = Client::admin(node.ldap).expect("a ready node");
+    admin.add_suffix().expect("an answer").ok();
+    let mut client = Client::admin(node.ldap).expect("a ready node");
+    let mut bytes = Vec::new();
+    let compare =
+        CompareRequest { dn: SUFFIX.as_bytes(), assertion: Assertion { attribute: b"dc", value: b"example" } };
+    let extended = ExtendedRequest { name: START_TLS.as_bytes(), value: None };
+    bindery_wire::client::write_request(&mut bytes, 100, &Request::Compare(compare), &[]);
+    bindery_wire::client::write_request(&mut bytes, 101, &Request::Extended(extended), &[]);
+    client.send_raw(&bytes).expect("sent");
+    client.receive_outcome(100).expect("an answer").is(6);
+    client.receive_outcome(101).expect("an answer").ok();
+    client.handshake(&ca).expect("a handshake");
+    admin.delete(SUFFIX).expect("an answer").ok();
+    client.compare(SUFFIX, "dc", "example").expect("an answer").is(32);
 }
 
 /// Returns a non-loopback address of this machine.

@@ -285,6 +285,8 @@ impl Session {
                     respond::start_tls(&mut self.connection.output, id, &answer);
                     self.connection.answered(Operation::Extended, &answer, None, |_| format!("{START_TLS} StartTLS"));
                     if allowed.is_ok() {
+                        // The first request under TLS may come at any later time.
+                        self.connection.forget_view();
                         self.flush().await?;
                         return Ok(Next::Handshake);
                     }
