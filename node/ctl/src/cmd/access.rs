@@ -41,7 +41,7 @@ enum AccessAction {
     /// Replace the current rules with those in a file
     ///
     /// The file holds slapd.conf lines or olcAccess values; see slapd.access(5). Comments are not
-    /// kept.
+    /// kept. A "#" before the first line of a rule comments out the whole rule.
     ///
     /// Access is denied unless a rule grants it, so logins need "by anonymous auth" on
     /// userPassword. The rules do not apply to the administrator. Everyone can read the root DSE
@@ -109,14 +109,44 @@ pub async fn set_file(connect: &ConnectArgs, file: &Path, force: bool) -> Result
     })
 }
 
-/// Removes comment lines, and the backslashes that continue a line. Keeps the line numbers.
+/// Removes comments, and the backslashes that continue a line. Keeps the line numbers.
+///
+/// As in slapd.conf, a `#` before the first line of a rule comments out the whole rule. Otherwise
+/// its `by` clauses would extend the previous one.
 pub fn plain_lines(rules: &str) -> String {
-    let lines = rules.lines().map(|line| match line.trim_end().strip_suffix('\\') {
-        _ if line.trim_start().starts_with('#') => "",
-        Some(rest) if rest.ends_with([' ', '\t']) => rest,
-        _ => line,
+    let (mut in_comment, mut awaits_clause) = (false, false);
+    let lines = rules.lines().map(|line| {
+        if let Some(comment) = line.trim_start().strip_prefix('#') {
+            // Directly below the first line of a rule, the comment is an alternative to that line.
+            in_comment |= !awaits_clause && rule_target(comment.trim_start_matches('#')).is_some_and(is_target);
+            return "";
+        }
+        let mut words = line.split_whitespace().map(str::to_ascii_lowercase).peekable();
+        let begins_rule = rule_target(line).is_some();
+        in_comment &= !begins_rule && (line.starts_with([' ', '\t']) || words.peek().is_none_or(|word| word == "by"));
+        awaits_clause = (awaits_clause || begins_rule) && !words.any(|word| word == "by");
+        match line.trim_end().strip_suffix('\\') {
+            _ if in_comment => "",
+            Some(rest) if rest.ends_with([' ', '\t']) => rest,
+            _ => line,
+        }
     });
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the word after `to` if `line` begins like a rule. It is empty if the line ends before.
+fn rule_target(line: &str) -> Option<&str> {
+    let is_opening = |word: &&str| {
+        let word = word.rsplit('}').next().unwrap_or_default();
+        ["access", "olcAccess:", "to"].iter().any(|opening| word.eq_ignore_ascii_case(opening))
+    };
+    line.split_whitespace().next().filter(is_opening)?;
+    Some(line.split_whitespace().find(|word| !is_opening(word)).unwrap_or_default())
+}
+
+/// Tells a rule from a remark such as "access to the phone numbers".
+fn is_target(word: &str) -> bool {
+    word == "*" || word.contains('=')
 }
 
 /// Refuses rules whose patterns are in curly quotes. As part of a regular expression these would
@@ -161,6 +191,30 @@ pub(crate) async fn run(args: AccessArgs) -> Result<(), CtlError> {
             let preset = Change::Set(Value { name: PRESET_SETTING.to_owned(), value: name });
             let changes = vec![preset, Change::Unset(RULES_SETTING.to_owned())];
             config::print_changed(config::change(&mut connect().await?, changes, force).await?, format)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_comment_takes_a_whole_rule_or_only_its_own_line() {
+        let first = "access to attrs=cn\n by self write\n";
+        for (text, kept) in [
+            ("#access to attrs=sn\n by users write\n by * read\n", ""),
+            ("# olcAccess: {1}to *\nby users write\n  access to * by * read", " access to * by * read"),
+            ("  ## to dn.sub=dc=x \\\n attrs=sn\n by users write\n{2}to * by * read", " {2}to * by * read"),
+            ("#access to *\n by users write\nsizelimit 5", " sizelimit 5"),
+            ("# access to the names, for everyone\n by users read", " by users read"),
+            ("# by dn=cn=x write\n by users read", " by users read"),
+            ("access to attrs=sn\n#access to attrs=o\n by users read", " access to attrs=sn by users read"),
+        ] {
+            let plain = plain_lines(&format!("{first}{text}"));
+            assert_eq!(plain.split('\n').count(), 2 + text.lines().count());
+            let words = plain.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert_eq!(words, format!("access to attrs=cn by self write{kept}"), "{text}");
         }
     }
 }
