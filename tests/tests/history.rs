@@ -180,6 +180,49 @@ fn reverting_a_deletion_gives_back_memberships_that_later_steps_removed() {
 }
 
 #[test]
+fn a_revert_allows_for_members_that_were_listed_before_they_existed() {
+    let (cluster, mut client) = start(1);
+    let (node, eve) = (&cluster.nodes[0], format!("uid=eve,{PEOPLE}"));
+    add_group(&mut client, "staff", &[ADA, BOB]);
+    let before = content(&mut client);
+    let staff = format!("cn=staff,{SUFFIX}");
+    client.modify(&staff, &[(Replace, "member", &[ADA, &eve])]).unwrap().ok();
+    client.add_person(PEOPLE, "eve").unwrap().ok();
+    client.modify(ADA, &[(Replace, "description", &[&eve])]).unwrap().ok();
+    let since = history(node, &[&staff]).pop().unwrap();
+    let ldif = node.admin_ok(&["history", "--since", text(&since, "time"), "--ldif", "revert"]);
+    assert_eq!(ldif.matches("\ncontrol: ").count(), 1, "{ldif}");
+    ldapmodify(node, &ldif);
+    assert_eq!(content(&mut client), before);
+}
+
+#[test]
+fn a_subtree_is_followed_through_the_renames_of_its_ancestors() {
+    let (cluster, mut client) = start(1);
+    let unit = |name: &str| format!("ou=unit,ou={name},{SUFFIX}");
+    let edit = |client: &mut Client, name: &str| {
+        client.modify(&format!("uid=kim,{}", unit(name)), &[(Replace, "sn", &[name])]).unwrap().ok();
+    };
+    client.add(&unit("people"), &[("objectClass", &["organizationalUnit"])]).unwrap().ok();
+    client.add_person(&unit("people"), "kim").unwrap().ok();
+    for (old, new) in [("people", "staff"), ("staff", "crew")] {
+        edit(&mut client, old);
+        client.modify_dn(&format!("ou={old},{SUFFIX}"), &format!("ou={new}"), true, None).unwrap().ok();
+    }
+    edit(&mut client, "crew");
+    // Another tree takes an earlier name.
+    client.add(PEOPLE, &[("objectClass", &["organizationalUnit"])]).unwrap().ok();
+    client.add(&unit("people"), &[("objectClass", &["organizationalUnit"])]).unwrap().ok();
+    let (node, crew) = (&cluster.nodes[0], unit("crew"));
+    assert_eq!(kinds(node, &[&crew, "--subtree"]), "add add modify modify modify");
+    let first = &history(node, &[&crew, "--subtree"])[2];
+    let later = [&crew, "--subtree", "--since", text(first, "time")];
+    assert_eq!(kinds(node, &later), "modify modify modify");
+    client.modify(&crew, &[(Replace, "description", &["its first record since then"])]).unwrap().ok();
+    assert_eq!(kinds(node, &later), "modify modify modify modify");
+}
+
+#[test]
 fn dropping_a_required_index_names_the_settings() {
     let (cluster, _) = start(1);
     for (attribute, is_required) in [("member", true), ("title", false)] {

@@ -7,6 +7,7 @@ use bindery_directory::history::{ChangeRecord, Difference, Mark, RecordKind};
 use bindery_model::dn::{Ava, Dn, Rdn};
 use bindery_model::ldif::Writer;
 use bindery_model::schema::Schema;
+use bindery_wire::oid::control::PERMISSIVE_MODIFY;
 
 /// A piece of LDIF, and warnings about what it leaves out.
 pub struct Ldif<'a> {
@@ -37,10 +38,11 @@ impl Ldif<'_> {
     }
 
     pub fn repeat(&mut self, mark: Mark, record: ChangeRecord) -> io::Result<()> {
-        self.write("Repeats", mark, record)
+        self.write("Repeats", mark, record, false)
     }
 
-    pub fn revert(&mut self, mark: Mark, mut record: ChangeRecord) -> io::Result<()> {
+    /// A permissive modify also succeeds if a value that it deletes is already gone.
+    pub fn revert(&mut self, mark: Mark, mut record: ChangeRecord, is_permissive: bool) -> io::Result<()> {
         record.set_kind(match record.kind() {
             RecordKind::Add => RecordKind::Delete,
             RecordKind::Delete => RecordKind::Add,
@@ -52,10 +54,10 @@ impl Ldif<'_> {
         for difference in &mut record.differences {
             std::mem::swap(&mut difference.removed, &mut difference.added);
         }
-        self.write("Reverts", mark, record)
+        self.write("Reverts", mark, record, is_permissive)
     }
 
-    fn write(&mut self, verb: &str, mark: Mark, mut record: ChangeRecord) -> io::Result<()> {
+    fn write(&mut self, verb: &str, mark: Mark, mut record: ChangeRecord, is_permissive: bool) -> io::Result<()> {
         let title = format!("{verb} change {} of {} by {}", mark.index, generalized_time(mark.time_us), record.by);
         match record.kind() {
             RecordKind::BulkLoad => self.warn(mark, &record, "the entries of a bulk load are not recorded"),
@@ -82,7 +84,7 @@ impl Ldif<'_> {
             }
             RecordKind::Modify => {
                 let differences = self.take_writable(mark, &mut record);
-                self.modify(&title, &record.dn, &differences)?;
+                self.modify(&title, &record.dn, &differences, is_permissive)?;
             }
             RecordKind::Rename => {
                 let differences = self.take_writable(mark, &mut record);
@@ -116,11 +118,16 @@ impl Ldif<'_> {
         self.writer.attribute("changetype", change_type.as_bytes())
     }
 
-    fn modify(&mut self, title: &str, dn: &str, differences: &[Difference]) -> io::Result<()> {
+    fn modify(&mut self, title: &str, dn: &str, differences: &[Difference], is_permissive: bool) -> io::Result<()> {
         if differences.is_empty() {
             return Ok(());
         }
-        self.begin(title, dn, "modify")?;
+        self.comment(title);
+        self.writer.dn(dn)?;
+        if is_permissive {
+            self.writer.attribute("control", PERMISSIVE_MODIFY.as_bytes())?;
+        }
+        self.writer.attribute("changetype", b"modify")?;
         for Difference { attribute, removed, added, .. } in differences {
             for (operation, values) in [("delete", removed), ("add", added)] {
                 if !values.is_empty() {
@@ -158,6 +165,6 @@ impl Ldif<'_> {
             own.added.clear();
             !deletes_old && !own.removed.is_empty()
         });
-        self.modify(title, to, &differences)
+        self.modify(title, to, &differences, false)
     }
 }

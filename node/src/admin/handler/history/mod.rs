@@ -1,10 +1,11 @@
 //! `History` and `Watch`: stream the recorded changes.
 //!
 //! `scan` reads the history in slices, `select` decides which changes the caller wants, and
-//! `message` and `ldif` describe them.
+//! `message` and `ldif` describe them. `references` tells an LDIF what the server does by itself.
 
 mod ldif;
 mod message;
+mod references;
 mod scan;
 mod select;
 

@@ -9,7 +9,8 @@ use tonic::Status;
 
 use super::ldif::Ldif;
 use super::message;
-use super::select::{Causes, Selector};
+use super::references::{Causes, Unmade};
+use super::select::Selector;
 
 /// A slice ends after this time, so that it releases its view and other readers get their turn.
 const SLICE_TIME: Duration = Duration::from_millis(20);
@@ -79,6 +80,7 @@ pub struct Scan {
     causes: Causes,
     /// The position before each change that is still to be reverted.
     to_revert: Vec<Position>,
+    unmade: Unmade,
 }
 
 /// The output of one slice.
@@ -102,6 +104,7 @@ impl Scan {
             end: head,
             causes: Causes::default(),
             to_revert: Vec::new(),
+            unmade: Unmade::default(),
         }
     }
 
@@ -134,11 +137,11 @@ impl Scan {
     fn look_ahead(&mut self, view: &ReadView) -> Result<(), Status> {
         match view.next_change(self.ahead).map_err(failed)?.filter(|(position, _)| position.mark <= self.head) {
             Some((position, record)) => {
-                self.ahead = position;
+                let before = std::mem::replace(&mut self.ahead, position);
                 if self.pass == Pass::Entries {
                     self.selector.discover(&record)?;
                 } else {
-                    self.selector.note_first_name(&record);
+                    self.selector.note_first_name(view, before, &record)?;
                 }
             }
             None if self.pass == Pass::Entries => {
@@ -147,7 +150,7 @@ impl Scan {
                 self.pass = if self.selector.needs_first_names() { Pass::Names } else { Pass::Select };
             }
             None => {
-                self.selector.finish_first_names(view)?;
+                self.selector.finish_first_names(view, self.ahead)?;
                 self.pass = Pass::Select;
             }
         }
@@ -228,7 +231,9 @@ impl Scan {
         let next = view.next_change(before).map_err(failed)?;
         let (position, record) = next.filter(|_| before >= floor).ok_or_else(overtaken)?;
         out.bytes += message::size(&record);
-        out.ldif.revert(position.mark, record).map_err(failed)?;
+        self.unmade.note(&record, view.schema());
+        let is_permissive = self.unmade.is_named_by(&record, view.schema());
+        out.ldif.revert(position.mark, record, is_permissive).map_err(failed)?;
         Ok(Progress::More)
     }
 }

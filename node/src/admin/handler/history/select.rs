@@ -3,23 +3,62 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bindery_directory::history::{Cause, ChangeRecord, Mark, RecordKind};
+use bindery_directory::history::{Cause, ChangeRecord, Mark, Position, RecordKind};
 use bindery_directory::{Identity, OpErrorKind, ReadView};
 use bindery_model::dn::{Dn, NormDn};
-use bindery_model::matching::MatchingRule;
 use bindery_model::schema::Schema;
 use bindery_proto::admin::HistoryRequest;
 use tonic::Status;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::admin::convert;
 
 /// The entries that one call follows under other names. With `subtree`, every record is compared
 /// with each of them.
 const FOLLOWED_MAX: usize = 10_000;
+/// The renames that one call with `subtree` keeps in memory, at about 50 bytes each.
+const RENAMES_MAX: usize = 400_000;
 
-fn normalize(dn: impl AsRef<[u8]>, schema: &Schema) -> Option<NormDn> {
+pub(super) fn normalize(dn: impl AsRef<[u8]>, schema: &Schema) -> Option<NormDn> {
     Dn::parse(dn).and_then(|dn| dn.normalize(schema)).ok()
+}
+
+fn hash(name: &NormDn) -> u64 {
+    xxh3_64(&name.key())
+}
+
+/// Changes `name` as the rename of `from` to `to` does, if it is below `from`.
+fn move_below(name: &mut NormDn, from: &NormDn, to: &NormDn) {
+    if name != from && name.is_under(from) {
+        let below = &name.rdns()[..name.rdns().len() - from.rdns().len()];
+        *name = below.iter().rev().fold(to.clone(), |parent, rdn| parent.child(rdn.clone()));
+    }
+}
+
+/// The renames that a scan has passed: the hash of each new name, and the position before it.
+#[derive(Default)]
+struct Renames(BTreeSet<(u64, Position)>);
+
+impl Renames {
+    /// Turns a name at `position` into the one before all renames of its ancestors.
+    fn undo(&self, name: &mut NormDn, mut position: Position, view: &ReadView) -> Result<(), Status> {
+        loop {
+            let ancestors = std::iter::successors(name.parent(), NormDn::parent).map(|ancestor| hash(&ancestor));
+            let last_of = |hash| self.0.range((hash, Position::default())..(hash, position)).next_back();
+            let Some(before) = ancestors.filter_map(last_of).map(|(_, before)| *before).max() else { return Ok(()) };
+            position = before;
+            if let Some((_, record)) = view.next_change(before).map_err(|error| Status::internal(error.to_string()))?
+                && let [Some(old), Some(new)] = names(&record, view.schema())
+            {
+                move_below(name, &new, &old);
+            }
+        }
+    }
+}
+
+/// Returns the entry's name before a rename, and its name after the change.
+fn names(record: &ChangeRecord, schema: &Schema) -> [Option<NormDn>; 2] {
+    [record.old_dn.as_ref(), Some(&record.dn)].map(|dn| normalize(dn?, schema))
 }
 
 /// The conditions of one call.
@@ -35,6 +74,8 @@ pub struct Selector {
     index: Option<u64>,
     /// The entries that have or had the requested DN, each with its name at the scan's position.
     followed: BTreeMap<u64, Option<NormDn>>,
+    /// Needed only until the first names are known.
+    renames: Renames,
 }
 
 impl Selector {
@@ -55,6 +96,7 @@ impl Selector {
             until_us: request.until_us.unwrap_or(u64::MAX),
             index: request.index,
             followed: BTreeMap::new(),
+            renames: Renames::default(),
         })
     }
 
@@ -93,7 +135,7 @@ impl Selector {
     /// Follows the entry of `record` if it has the requested DN before or after the change.
     /// Returns these two names.
     pub fn discover(&mut self, record: &ChangeRecord) -> Result<[Option<NormDn>; 2], Status> {
-        let names = [record.old_dn.as_ref(), Some(&record.dn)].map(|dn| normalize(dn?, &self.schema));
+        let names = names(record, &self.schema);
         if self.name.as_ref().is_some_and(|(_, wanted)| names.iter().flatten().any(|name| name == wanted)) {
             self.follow(record.entry_id)?;
         }
@@ -105,23 +147,35 @@ impl Selector {
         self.subtree && !self.followed.is_empty()
     }
 
-    /// Takes an entry's name from its first record after the start of the scan.
-    pub fn note_first_name(&mut self, record: &ChangeRecord) {
+    /// Takes an entry's name from its first record after the start of the scan. `record` follows
+    /// the position `before`.
+    pub fn note_first_name(&mut self, view: &ReadView, before: Position, record: &ChangeRecord) -> Result<(), Status> {
         if let Some(name @ None) = self.followed.get_mut(&record.entry_id) {
             *name = match record.kind() {
                 // The root stands for an entry that does not exist yet.
                 RecordKind::Add => Some(NormDn::default()),
                 _ => normalize(record.old_dn.as_ref().unwrap_or(&record.dn), &self.schema),
             };
+            name.iter_mut().try_for_each(|name| self.renames.undo(name, before, view))?;
         }
+        if record.kind() == RecordKind::Rename {
+            self.renames.0.extend(normalize(&record.dn, &self.schema).map(|name| (hash(&name), before)));
+        }
+        if self.renames.0.len() > RENAMES_MAX {
+            let what = format!("--subtree cannot follow more than {RENAMES_MAX} renames; start later with --since");
+            return Err(Status::resource_exhausted(what));
+        }
+        Ok(())
     }
 
-    /// Looks up the entries that have no record after the start of the scan.
-    pub fn finish_first_names(&mut self, view: &ReadView) -> Result<(), Status> {
+    /// Looks up the entries that have no record between the start of the scan and `end`.
+    pub fn finish_first_names(&mut self, view: &ReadView, end: Position) -> Result<(), Status> {
+        let renames = std::mem::take(&mut self.renames);
         for (id, name) in &mut self.followed {
             if name.is_none() {
                 let dn = view.dn_of(*id).map_err(|error| Status::internal(error.to_string()))?;
                 *name = dn.and_then(|dn| normalize(dn, &self.schema));
+                name.iter_mut().try_for_each(|name| renames.undo(name, end, view))?;
             }
             name.take_if(|name| name.is_root());
         }
@@ -141,6 +195,10 @@ impl Selector {
 
     fn is_in_scope(&mut self, record: &ChangeRecord) -> Result<bool, Status> {
         let [old, new] = self.discover(record)?;
+        if let Some((old, new)) = old.as_ref().zip(new.as_ref()).filter(|_| self.subtree) {
+            // Moving a subtree is one record, for its top entry.
+            self.followed.values_mut().flatten().for_each(|name| move_below(name, old, new));
+        }
         if let Some(name) = self.followed.get_mut(&record.entry_id) {
             *name = new;
             if record.kind() == RecordKind::Delete {
@@ -150,52 +208,5 @@ impl Selector {
         }
         let mut bases = self.name.iter().map(|(_, name)| name).chain(self.followed.values().flatten());
         Ok(self.subtree && bases.any(|base| old.iter().chain(&new).any(|name| name.is_under(base))))
-    }
-}
-
-/// The selected renames and deletions, to recognise the updates of references that they caused.
-#[derive(Default)]
-pub struct Causes {
-    indexes: BTreeSet<u64>,
-    /// Hashes of the DNs and uids of deleted entries, seeded with the log index. The index alone
-    /// is not enough, because one log entry can delete entries that are not selected.
-    deleted: BTreeSet<u64>,
-}
-
-fn uid_key(value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
-    MatchingRule::CaseIgnoreMatch.normalize(value, schema).ok()
-}
-
-impl Causes {
-    pub fn count(&self) -> usize {
-        self.indexes.len() + self.deleted.len()
-    }
-
-    pub fn note(&mut self, index: u64, record: &ChangeRecord, schema: &Schema) {
-        if matches!(record.kind(), RecordKind::Rename | RecordKind::Delete) {
-            self.indexes.insert(index);
-        }
-        if record.kind() == RecordKind::Delete {
-            let uids = record.differences.iter().filter(|own| own.attribute.split(';').next() == Some("uid"));
-            let uids = uids.flat_map(|own| &own.removed).filter_map(|uid| uid_key(uid, schema));
-            let keys = uids.chain(normalize(&record.dn, schema).map(|name| name.key()));
-            self.deleted.extend(keys.map(|key| xxh3_64_with_seed(&key, index)));
-        }
-    }
-
-    /// Returns whether a selected log entry caused `reference`.
-    pub fn explain(&self, reference: &ChangeRecord) -> bool {
-        self.indexes.contains(&reference.caused_by)
-    }
-
-    /// Returns whether `reference` removed the name of an entry whose deletion is selected.
-    pub fn include_deletion_for(&self, reference: &ChangeRecord, schema: &Schema) -> bool {
-        let keys = |value: &Vec<u8>| {
-            let (dn, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
-            normalize(dn, schema).map(|name| name.key()).into_iter().chain(uid_key(value, schema))
-        };
-        let mut removed = reference.differences.iter().flat_map(|own| &own.removed).flat_map(keys);
-        self.explain(reference)
-            && removed.any(|key| self.deleted.contains(&xxh3_64_with_seed(&key, reference.caused_by)))
     }
 }

@@ -1,0 +1,85 @@
+//! Relates the changes in an LDIF to the references that the server updates by itself.
+
+use std::collections::BTreeSet;
+
+use bindery_directory::history::{ChangeRecord, RecordKind};
+use bindery_model::matching::MatchingRule;
+use bindery_model::schema::Schema;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::select::normalize;
+
+fn uid_key(value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
+    MatchingRule::CaseIgnoreMatch.normalize(value, schema).ok()
+}
+
+/// Returns what a reference to the added or deleted entry of `record` can hold.
+fn entry_keys(record: &ChangeRecord, schema: &Schema) -> Vec<Vec<u8>> {
+    let uids = record.differences.iter().filter(|own| own.attribute.split(';').next() == Some("uid"));
+    let uids = uids.flat_map(|own| own.removed.iter().chain(&own.added)).filter_map(|uid| uid_key(uid, schema));
+    uids.chain(normalize(&record.dn, schema).map(|name| name.key())).collect()
+}
+
+/// Returns the ways in which `value` could refer to an entry.
+fn reference_keys(value: &[u8], schema: &Schema) -> impl Iterator<Item = Vec<u8>> {
+    let (dn, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
+    normalize(dn, schema).map(|name| name.key()).into_iter().chain(uid_key(value, schema))
+}
+
+/// Hashes of the DNs and uids of the entries whose creation an LDIF has reverted so far.
+#[derive(Default)]
+pub struct Unmade(BTreeSet<u64>);
+
+impl Unmade {
+    pub fn note(&mut self, record: &ChangeRecord, schema: &Schema) {
+        if record.kind() == RecordKind::Add {
+            self.0.extend(entry_keys(record, schema).iter().map(|key| xxh3_64(key)));
+        }
+    }
+
+    /// Returns whether `record` added a reference to such an entry, before that was created. The
+    /// server may then have removed the value already, along with the entry.
+    pub fn is_named_by(&self, record: &ChangeRecord, schema: &Schema) -> bool {
+        let added = record.differences.iter().flat_map(|own| &own.added);
+        !self.0.is_empty()
+            && record.kind() == RecordKind::Modify
+            && added.flat_map(|value| reference_keys(value, schema)).any(|key| self.0.contains(&xxh3_64(&key)))
+    }
+}
+
+/// The selected renames and deletions, to recognise the updates of references that they caused.
+#[derive(Default)]
+pub struct Causes {
+    indexes: BTreeSet<u64>,
+    /// Hashes of the DNs and uids of deleted entries, seeded with the log index. The index alone
+    /// is not enough, because one log entry can delete entries that are not selected.
+    deleted: BTreeSet<u64>,
+}
+
+impl Causes {
+    pub fn count(&self) -> usize {
+        self.indexes.len() + self.deleted.len()
+    }
+
+    pub fn note(&mut self, index: u64, record: &ChangeRecord, schema: &Schema) {
+        if matches!(record.kind(), RecordKind::Rename | RecordKind::Delete) {
+            self.indexes.insert(index);
+        }
+        if record.kind() == RecordKind::Delete {
+            self.deleted.extend(entry_keys(record, schema).iter().map(|key| xxh3_64_with_seed(key, index)));
+        }
+    }
+
+    /// Returns whether a selected log entry caused `reference`.
+    pub fn explain(&self, reference: &ChangeRecord) -> bool {
+        self.indexes.contains(&reference.caused_by)
+    }
+
+    /// Returns whether `reference` removed the name of an entry whose deletion is selected.
+    pub fn include_deletion_for(&self, reference: &ChangeRecord, schema: &Schema) -> bool {
+        let removed = reference.differences.iter().flat_map(|own| &own.removed);
+        let mut removed = removed.flat_map(|value| reference_keys(value, schema));
+        self.explain(reference)
+            && removed.any(|key| self.deleted.contains(&xxh3_64_with_seed(&key, reference.caused_by)))
+    }
+}
