@@ -34,6 +34,19 @@ fn u02_account_show_says_why_no_password_works() {
 }
 
 #[test]
+fn account_show_names_every_obstacle_to_a_login() {
+    let ended = person("ended", &format!("{HASH}\npwdEndTime: 20010101000000Z"));
+    let cluster = loaded(single(), &[TOP, &ended, &person("keys", "{CRYPT}*")].concat());
+    let node = &cluster.nodes[0];
+    set_policy(node, "");
+    let shown = node.admin_ok(&["account", "show", &dn("ended")]);
+    assert!(shown.contains("pwdEndTime has passed") && !shown.contains("until it is unlocked"), "{shown}");
+    assert!(!node.admin_ok(&["account", "show", &dn("keys")]).contains("locked"));
+    node.admin_ok(&["account", "lock", &dn("keys")]);
+    has(&node.admin_ok(&["account", "show", &dn("keys")]), "also locked");
+}
+
+#[test]
 fn u13_a_client_that_asks_gets_the_policy_control_even_if_it_is_empty() {
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];

@@ -167,6 +167,7 @@ fn state_text(account: &Printed<'_>) -> String {
             let since = account.locked_since.as_ref().map_or_else(String::new, |since| format!(" since {since}"));
             match &account.locked_until {
                 Some(until) => format!("locked{since}, until {until}"),
+                None if account.reason.is_some() => format!("locked{since}"),
                 None => format!("locked{since}, until it is unlocked"),
             }
         }

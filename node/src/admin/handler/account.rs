@@ -45,8 +45,14 @@ pub fn show(view: &ReadView, dn: &str, now_us: i64, passes_through: bool) -> Res
             "the entry has no userPassword, or no access rule grants \"by anonymous auth\" on it".to_owned()
         }
         Some(defects) => format!("{}; set a new one with \"bindery passwd\"", defects.join("; ")),
+        None if account.as_ref().is_some_and(|account| has_ended(account, now_us)) => {
+            "its pwdEndTime has passed; change or delete that attribute".to_owned()
+        }
         None => String::new(),
     };
+    if defects.is_some() && account.as_ref().is_some_and(|account| state(account, now_us) == AccountState::Locked) {
+        reply.reason.push_str("; the account is also locked");
+    }
     reply.set_state(match &account {
         _ if passwords.is_empty() => AccountState::NoPassword,
         _ if defects.is_some() => AccountState::UnusablePassword,
@@ -69,6 +75,11 @@ fn defect(stored: &[u8], passes_through: bool) -> Option<String> {
         (Some(Verdict::UnknownScheme), _) => format!("the scheme {{{scheme}}} is not supported"),
         _ => format!("the {{{scheme}}} hash is damaged"),
     })
+}
+
+/// Returns whether the account has a lock that `account unlock` does not lift.
+fn has_ended(account: &Account, now_us: i64) -> bool {
+    account.state.ends_us.is_some_and(|end| now_us >= end) && state(account, now_us) == AccountState::Locked
 }
 
 fn state(Account { policy, state, .. }: &Account, now_us: i64) -> AccountState {
