@@ -2,6 +2,7 @@
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::support::{file, has, loaded, people, single};
 use bindery_wire::request::ChangeOperation;
 use serde_json::Value;
 
@@ -131,6 +132,23 @@ fn applying_an_exported_configuration_is_idempotent() {
     std::fs::write(&file, "set limits.bound.entries 8\nset log.access perhaps\n").unwrap();
     assert_eq!(refused(node, &["config", "apply", file.to_str().unwrap()]).0, Some(1));
     assert!(node.admin_ok(&["config", "export"]).contains("set limits.bound.entries 7"));
+}
+
+#[test]
+fn a_configuration_may_make_a_new_index_unique_and_have_empty_values() {
+    let cluster = loaded(single(), &people(3_000));
+    let node = &cluster.nodes[0];
+    node.admin_ok(&[
+        "config",
+        "apply",
+        &file(node, "unique.conf", "index employeeNumber eq\nset unique employeeNumber"),
+    ]);
+    has(&node.admin_ok(&["config", "export"]), "set unique employeeNumber\n");
+    node.admin_ok(&["config", "set", "unique", ""]);
+    for format in ["table", "json"] {
+        let exported = file(node, "exported.conf", node.admin_ok(&["config", "export", "-o", format]));
+        assert_eq!(json(node, &["config", "apply", &exported])["changed"], 0);
+    }
 }
 
 /// Rules in slapd.conf syntax let a group manage the people. They apply on every node as soon as

@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{index_lines, text_file};
 
+/// Stands for an empty value. A missing one is more likely a mistake.
+const EMPTY: &str = "\"\"";
+
 /// The parsed content of a file.
 #[derive(Debug, Default, PartialEq)]
 pub struct ConfigFile {
@@ -45,7 +48,9 @@ impl Exported {
     /// Returns the text form.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         let suffixes = self.suffixes.iter().map(|suffix| format!("suffix {suffix}"));
-        let settings = self.settings.iter().map(|setting| format!("set {} {}", setting.name, setting.value));
+        let settings = self.settings.iter().map(|ExportedSetting { name, value }| {
+            format!("set {name} {}", if value.trim().is_empty() { EMPTY } else { value })
+        });
         let indexes = self.indexes.iter().map(|index| format!("index {} {}", index.attribute, index.types.join(",")));
         suffixes.chain(settings).chain(indexes)
     }
@@ -98,6 +103,7 @@ fn read_line(line: &str, number: usize, parsed: &mut ConfigFile) -> Result<(), S
         "admin" if !rest.is_empty() => parsed.changes.push(Change::AdminDn(rest.to_owned())),
         "set" => {
             let (name, value) = two().ok_or("expected \"set KEY VALUE\"")?;
+            let value = if value == EMPTY { "" } else { value };
             parsed.changes.push(Change::Set(Value { name: name.to_owned(), value: value.to_owned() }));
         }
         "index" => {

@@ -1,10 +1,12 @@
 //! `bindery config`: shows and changes the replicated settings.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bindery_proto::admin::config_change::{Change, Value};
 use bindery_proto::admin::{
-    AddIndexesRequest, ChangeConfigRequest, ConfigChange, GetConfigReply, GetConfigRequest, ListIndexesRequest,
+    AddIndexesRequest, ChangeConfigRequest, ConfigChange, GetConfigReply, GetConfigRequest, IndexKind, IndexState,
+    IndexStatus, ListIndexesRequest,
 };
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -69,6 +71,10 @@ enum ConfigAction {
     },
 }
 
+/// Part of the refusal of a unique attribute whose index is not ready. Such texts never change.
+const INDEX_BUILDING: &str = "index is being built";
+/// How often `config apply` looks whether that index is ready.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The table truncates longer values, such as access rules.
 const SHOWN_CHARS: usize = 60;
 
@@ -130,8 +136,22 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
         let indexes = crate::index_lines::in_file(indexes, file);
         changed += connection.change(AddIndexesRequest { indexes }, Client::add_indexes).await?.added;
     }
-    changed += change(&mut connection, changes, force).await.map_err(locate)?;
-    Ok(changed)
+    let mut outcome = change(&mut connection, changes.clone(), force).await;
+    if matches!(&outcome, Err(CtlError::Refused(why)) if why.contains(INDEX_BUILDING)) {
+        output::note("waiting for the index of a unique attribute; \"bindery index status\" shows the progress");
+        await_equality_indexes(&mut connection).await?;
+        outcome = change(&mut connection, changes, force).await;
+    }
+    Ok(changed + outcome.map_err(locate)?)
+}
+
+async fn await_equality_indexes(connection: &mut Connection) -> Result<(), CtlError> {
+    let is_building =
+        |index: &IndexStatus| index.kind() == IndexKind::Equality && index.state() == IndexState::Building;
+    while connection.read(ListIndexesRequest {}, Client::list_indexes).await?.indexes.iter().any(is_building) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Applies `changes` and prints the node's warnings. Returns how many changes had an effect.
