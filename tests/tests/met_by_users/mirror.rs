@@ -127,3 +127,66 @@ fn a_skipped_entry_claims_no_unique_value() {
     fails(&skip(account("a", SUFFIX, 1, 2) + &account("b", SUFFIX, 2, 1)), "is unique");
     succeeds(&skip(account("a", SUFFIX, 1, 2) + &account("b", SUFFIX, 2, 2)), "1 entry added, 1 skipped");
 }
+
+#[test]
+fn a_mistyped_old_base_overwrites_nothing() {
+    let top = account("top", SUFFIX, 1, 1);
+    let cluster = loaded(single(), &[TOP, &top, &account("child", &dn("top"), 2, 2)].concat());
+    let node = &cluster.nodes[0];
+    let (dump, base) = (node.admin_ok(&["dump"]), format!("{}={}", dn("tpo"), dn("copy")));
+    fails(&mirror(node, &top, &["--base", &base]), "nothing in the input is at or below OLD");
+    let replace = ["load", "--existing", "replace", "--base", &base, &file(node, "top.ldif", &top)];
+    fails(&node.admin(&replace), "nothing in the input is at or below OLD");
+    assert_eq!(node.admin_ok(&["dump"]), dump);
+    succeeds(&mirror(node, &top, &["--base", &base.replace("tpo", "top")]), "1 entry added");
+}
+
+#[test]
+fn a_mirror_lifts_a_lock_only_if_the_export_would_show_it() {
+    let cluster = loaded(single(), &people(2));
+    let node = &cluster.nodes[0];
+    let schema = "attributetype ( 2.16.840.1.113730.3.1.542 NAME 'nsUniqueId' EQUALITY caseIgnoreMatch \
+        SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 SINGLE-VALUE NO-USER-MODIFICATION USAGE directoryOperation )";
+    node.admin_ok(&["schema", "add", &file(node, "389.schema", schema)]);
+    let export = people(2).replace("uid: u0\n", "uid: u0\nnsUniqueId: 1\n");
+    succeeds(&mirror(node, &export, &[]), "1 replaced");
+    for uid in ["u0", "u1"] {
+        node.admin_ok(&["account", "lock", &dn(uid)]);
+    }
+    succeeds(&mirror(node, &export, &[]), "1 replaced, 2 unchanged");
+    login(node, "u0");
+    assert_eq!(found(node, "(|(nsAccountLock=*)(pwdAccountLockedTime=*))"), Some(1));
+    succeeds(&mirror(node, &export, &[]), "3 unchanged");
+}
+
+#[test]
+fn a_load_never_gives_two_entries_one_uuid() {
+    let cluster = loaded(single(), &[TOP, &account("renamed", SUFFIX, 1, 1), &account("b", SUFFIX, 2, 2)].concat());
+    let node = &cluster.nodes[0];
+    let input = [account("a", SUFFIX, 1, 3), account("b", SUFFIX, 2, 2), account("c", SUFFIX, 4, 4)].concat();
+    let input = file(node, "restored.ldif", input);
+    for mode in ["skip", "replace"] {
+        succeeds(&node.admin(&["load", "--existing", mode, &input]), "dropped the entryUUID of 1 entry");
+        for (uid, id) in [("renamed", 1), ("b", 2), ("c", 4)] {
+            let uuid = format!("(entryUUID=00000000-0000-4000-8000-{id:012})");
+            assert_eq!([found(node, &uuid), found(node, &format!("(&(uid={uid}){uuid})"))], [Some(1); 2]);
+        }
+        assert_eq!(found(node, "(&(uid=a)(entryUUID=*))"), Some(1));
+    }
+}
+
+#[test]
+fn a_replacing_load_checks_unique_values_against_the_entries_that_it_leaves_alone() {
+    let cluster = loaded(single(), &[TOP, &account("a", SUFFIX, 1, 1), &account("b", SUFFIX, 2, 2)].concat());
+    let node = &cluster.nodes[0];
+    make_unique(node);
+    let replace = |ldif: &str, options: &[&str]| {
+        node.admin(&[&["load", "--existing", "replace", &file(node, "input.ldif", ldif)], options].concat())
+    };
+    let (frees, takes) = (account("a", SUFFIX, 1, 3), account("c", SUFFIX, 3, 1));
+    fails(&replace(&takes, &["--dry-run"]), "is unique");
+    fails(&replace(&takes, &["--continue-on-error"]), "load them with --existing replace");
+    succeeds(&replace(&(frees.clone() + &takes), &["--dry-run"]), "2 entries checked");
+    succeeds(&replace(&frees, &[]), "1 replaced");
+    succeeds(&replace(&takes, &[]), "1 entry added");
+}

@@ -11,12 +11,15 @@
 //! Other clients may change the directory in the meantime, so apply validates each entry again.
 //! Sorting stays within the given memory budget for input of any size.
 
-use super::bulk::{Duplicates, EXISTS, NameRecord, Problem, SortSpace, SortedValues, UniqueValues, damaged};
+use super::bulk::{Duplicates, EXISTS, NameRecord, Ordinals, Problem, SortSpace, SortedValues, UniqueValues, damaged};
 use crate::change::new_entry::{self, Origin, Spelled};
 use crate::change::operational::Operational;
-use crate::command::{Add, COMMAND_BYTES_MAX, ExistingMode};
+use crate::command::{Add, AttributeValues, COMMAND_BYTES_MAX, ExistingMode};
 use crate::error::Stop;
 use crate::error::{DirectoryError, OpError, OpErrorKind};
+use crate::index::idset::IdSet;
+use crate::index::keys::KeyMaker;
+use crate::index::{IndexTypes, posting};
 use crate::settings::Settings;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
@@ -30,6 +33,8 @@ use bindery_model::schema::Schema;
 use bindery_store::{Sorted, Sorter, Spool, Spooled};
 use prost::Message;
 use std::sync::Arc;
+
+const UUID: &str = "entryUUID";
 
 /// Number of lookups before the view is refreshed, so that no version stays pinned for long.
 const LOOKUPS_PER_VIEW: u64 = 1_000;
@@ -54,10 +59,17 @@ pub struct Incoming {
     /// Ordinal -> (line, entry).
     entries: Spool,
     unique: Option<UniqueValues>,
-    /// Returns the latest view, if the load leaves existing entries as they are.
-    kept: Option<Box<dyn Fn() -> ReadView + Send>>,
+    kept: Option<Kept>,
     key: Vec<u8>,
     value: Vec<u8>,
+}
+
+/// The directory of a load that leaves alone the entries which its input does not name.
+struct Kept {
+    newest: Box<dyn Fn() -> ReadView + Send>,
+    replaces: bool,
+    /// The ids of the entries that the input replaces, if any attribute is unique.
+    replaced: Ordinals,
 }
 
 fn sorter(sort_space: &SortSpace, name: &str) -> Sorter {
@@ -86,10 +98,35 @@ impl Incoming {
         })
     }
 
-    /// Declares that the load does not replace the entries that exist in `newest`. Their records
-    /// in the input then claim no unique values.
-    pub fn keep_existing(&mut self, newest: impl Fn() -> ReadView + Send + 'static) {
-        self.kept = Some(Box::new(newest));
+    /// Declares that the load, unlike a mirror, changes only the entries of `newest` that `mode`
+    /// replaces. All others keep their unique values, and their records in the input claim none.
+    pub fn keep_others(&mut self, mode: ExistingMode, newest: impl Fn() -> ReadView + Send + 'static) {
+        let replaces = mode == ExistingMode::Replace;
+        self.kept = Some(Kept { newest: Box::new(newest), replaces, replaced: Ordinals::default() });
+    }
+
+    /// Removes the `entryUUID` from `add` if writing it would give two entries the same one, which
+    /// sync replicas cannot tell apart. Returns whether it did. Needs the attribute's index.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub fn drop_taken_uuid(&self, add: &mut Add) -> Result<bool, DirectoryError> {
+        let is_uuid = |own: &AttributeValues| own.description.eq_ignore_ascii_case(UUID);
+        let given = add.attributes.iter().find(|own| is_uuid(own)).and_then(|own| own.values.first());
+        let Some((given, kept)) = given.zip(self.kept.as_ref()) else { return Ok(false) };
+        let view = (kept.newest)();
+        let holders = uuid_holders(&view, given)?;
+        let Some(name) = Name::parse(&add.dn, &self.schema).ok().filter(|_| !holders.is_empty()) else {
+            return Ok(false);
+        };
+        let is_taken = match dit::resolve(view.store(), view.settings().naming_contexts(), &name.norm)? {
+            Resolved::Found { id } => kept.replaces && !holders.contains(id),
+            Resolved::Root | Resolved::Missing { .. } => true,
+        };
+        if is_taken {
+            add.attributes.retain(|own| !is_uuid(own));
+        }
+        Ok(is_taken)
     }
 
     /// Validates and spools an entry. Returns a problem instead if the entry is invalid.
@@ -115,10 +152,15 @@ impl Incoming {
             Err(error) => return Ok(Some(Problem { line, dn, error })),
         };
         if let Some(unique) = &mut self.unique {
-            let view = self.kept.as_ref().map(|newest| newest());
-            let kept = view.map(|view| dit::resolve(view.store(), view.settings().naming_contexts(), &name));
-            if !matches!(kept.transpose()?, Some(Resolved::Found { .. })) {
-                unique.add(ordinal, &name, &entry)?;
+            let view = self.kept.as_ref().map(|kept| (kept.newest)());
+            let existing = view.map(|view| dit::resolve(view.store(), view.settings().naming_contexts(), &name));
+            match (existing.transpose()?, &mut self.kept) {
+                (Some(Resolved::Found { .. }), Some(Kept { replaces: false, .. })) => {}
+                (Some(Resolved::Found { id }), Some(kept)) => {
+                    kept.replaced.insert(id);
+                    unique.add(ordinal, &name, &entry)?;
+                }
+                _ => unique.add(ordinal, &name, &entry)?,
             }
         }
         self.names.push(&self.key, &self.value)?;
@@ -156,9 +198,10 @@ impl Incoming {
         mut taken: impl FnMut(),
     ) -> Result<Placed, E> {
         let failed = DirectoryError::from;
-        let Incoming { sort_space, names, entries, unique, .. } = self;
+        let Incoming { sort_space, names, entries, unique, kept, .. } = self;
         let mut names = names.finish().map_err(failed)?;
-        let duplicates = find_duplicates(unique.map(UniqueValues::finish).transpose()?, newest, mode)?;
+        let may_change = |id| kept.as_ref().map_or(mode == ExistingMode::Replace, |kept| kept.replaced.contains(id));
+        let duplicates = find_duplicates(unique.map(UniqueValues::finish).transpose()?, newest, may_change)?;
         let mut marks = sorter(&sort_space, ".marks");
         let mut path = Path { view: newest(), mode, duplicates, name: Vec::new(), above: Vec::new() };
         let mut looked_up = 0;
@@ -195,25 +238,32 @@ impl Incoming {
 
 /// Finds entries that share a unique value with an earlier input entry or an existing entry.
 ///
-/// Replace mode ignores existing entries, because the load may take the value away from its
-/// current holder.
+/// An existing entry does not count if the load `may_change` it, and thus take the value away.
 fn find_duplicates(
     values: Option<SortedValues>,
     newest: &dyn Fn() -> ReadView,
-    mode: ExistingMode,
+    may_change: impl Fn(u64) -> bool,
 ) -> Result<Duplicates, DirectoryError> {
     let mut view = newest();
     let mut looked_up = 0;
     Duplicates::find(values.into_iter().collect(), |at, attribute, key| {
-        if mode == ExistingMode::Replace {
-            return Ok(false);
-        }
         looked_up += 1;
         if looked_up % LOOKUPS_PER_VIEW == 0 {
             view = newest();
         }
-        Ok(view.unique_holder(at, attribute, key)?.is_some())
+        Ok(view.unique_holder(at, attribute, key)?.is_some_and(|id| !may_change(id)))
     })
+}
+
+/// Returns the entries that the index lists for `uuid`, or none if there is no index.
+fn uuid_holders(view: &ReadView, uuid: &[u8]) -> Result<IdSet, DirectoryError> {
+    let index = view.schema().attribute_id(UUID.as_bytes()).and_then(|id| view.indexes().find(id));
+    let Some(index) = index.filter(|index| index.ready.has(IndexTypes::EQUALITY)) else { return Ok(IdSet::Empty) };
+    let mut key = None;
+    if let Some(mut maker) = KeyMaker::new(index, IndexTypes::EQUALITY, view.schema()) {
+        maker.each_key(&[uuid], view.schema(), &mut |made| key = Some(made.to_vec()));
+    }
+    Ok(key.map_or(Ok(IdSet::Empty), |key| posting::read(view.store(), index.tree, &key, 0))?)
 }
 
 /// An ancestor of the current entry, from either the input or the directory.

@@ -19,6 +19,8 @@ pub enum Remark {
     UnusablePassword(String),
     /// An empty value of this attribute was dropped.
     EmptyValue(String),
+    /// An `entryUUID` was dropped, because another entry has it.
+    TakenUuid,
 }
 
 /// Counts remarks, and remembers the first line of each.
@@ -44,6 +46,11 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
         Remark::EmptyValue(name) => format!(
             "dropped {} of {name}, which cannot be empty (first in line {line})",
             counted(count, "empty value", "empty values")
+        ),
+        Remark::TakenUuid => format!(
+            "warning: dropped the entryUUID of {}, because another entry has it (first in line {line}); an entry that \
+             was renamed after the export is loaded a second time, under its old DN",
+            counted(count, "entry", "entries")
         ),
         Remark::UnusablePassword(scheme) if scheme == "SASL" => format!(
             "warning: {} with {{SASL}} will not work (first in line {line}) unless ldap.pass_through names a server on every node",

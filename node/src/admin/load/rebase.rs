@@ -1,6 +1,8 @@
 //! Moves the input of a load to another base DN (`--base OLD=NEW`).
 
 use std::borrow::Cow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::ldif::AttributeLine;
@@ -17,6 +19,8 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add
 pub struct Rebase {
     old: NormDn,
     new: Dn,
+    /// Whether the input has named the old base so far.
+    has_matched: Arc<AtomicBool>,
 }
 
 impl Rebase {
@@ -26,9 +30,16 @@ impl Rebase {
             let dn = Dn::parse(text).ok().filter(|dn| !dn.is_root())?;
             Some((dn.normalize(schema).ok()?, dn))
         };
-        let split = |at: usize| Some(Rebase { old: valid(&text[..at])?.0, new: valid(&text[at + 1..])?.1 });
+        let split = |at: usize| {
+            Some(Rebase { old: valid(&text[..at])?.0, new: valid(&text[at + 1..])?.1, has_matched: Arc::default() })
+        };
         let mut readings = text.match_indices('=').filter_map(|(at, _)| split(at));
         readings.next().filter(|_| readings.next().is_none())
+    }
+
+    /// Returns whether any name or value was moved. If not, the old base is probably mistyped.
+    pub fn has_matched(&self) -> bool {
+        self.has_matched.load(Ordering::Relaxed)
     }
 
     /// Rewrites an entry's DN, and the values that refer to entries.
@@ -65,6 +76,7 @@ impl Rebase {
             return None;
         }
         let moved = Dn::new([below, self.new.rdns()].concat()).ok()?;
+        self.has_matched.store(true, Ordering::Relaxed);
         Some((dn, moved))
     }
 

@@ -86,7 +86,8 @@ fn decompressed(
     if front.starts_with(GZIP_MAGIC) {
         return Ok((Box::new(Unpacking(flate2::bufread::MultiGzDecoder::new(input))), None));
     }
-    if front.starts_with(ZSTD_MAGIC) {
+    // pzstd begins with a skippable frame (RFC 8878 3.1.2).
+    if front.starts_with(ZSTD_MAGIC) || matches!(front[..], [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..]) {
         return Ok((Box::new(Unpacking(Frames::new(input))), None));
     }
     if front.starts_with(XZ_MAGIC) {
@@ -209,7 +210,8 @@ mod tests {
         gzip.write_all(&text).unwrap();
         let gzip = gzip.finish().unwrap();
         let zstd = ruzstd::encoding::compress_to_vec(&text[..], ruzstd::encoding::CompressionLevel::Fastest);
-        for whole in [&text, &gzip, &zstd, &[&gzip[..], &gzip].concat(), &[&zstd[..], &zstd].concat()] {
+        let pzstd = [&b"\x50\x2a\x4d\x18\x04\0\0\0size"[..], &zstd].concat();
+        for whole in [&text, &gzip, &zstd, &pzstd, &[&gzip[..], &gzip].concat(), &[&zstd[..], &zstd].concat()] {
             let found = read(whole).unwrap();
             assert!(found.starts_with(&text) && found.len().is_multiple_of(text.len()));
         }

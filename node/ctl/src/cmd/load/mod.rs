@@ -178,7 +178,8 @@ pub async fn load(
     report.begin(total_bytes);
     let mut connection = connect.connect().await?;
     let (requests, stream) = mpsc::channel(CHUNKS_AHEAD);
-    let (mirror, is_limited) = (options.begin.mirror, options.begin.clear_passwords() == ClearPasswords::Unspecified);
+    let resume = resume_option(&options.begin);
+    let is_limited = options.begin.clear_passwords() == ClearPasswords::Unspecified;
     // The stream stays open until a read error has been seen, so that the user gets the cause.
     let mut reading = tokio::task::spawn_blocking(move || (input::send(input, options.begin, &requests), requests));
     // A load can take any time, so the timeout applies to each reply. The node sends at least one
@@ -190,7 +191,7 @@ pub async fn load(
             return Err(CtlError::Refused("this node is too old for --mirror and --base; upgrade it".to_owned()));
         }
         Ok(Err(status)) => return Err(CtlError::of_change(&status)),
-        Err(_) => return Err(timed_out(connection.timeout, mirror)),
+        Err(_) => return Err(timed_out(connection.timeout, resume)),
     };
     let mut read_ended = false;
     let mut must_count = true;
@@ -208,7 +209,7 @@ pub async fn load(
             next = tokio::time::timeout(connection.timeout, replies.message()) => next,
         };
         let message = match next {
-            Err(_) => return Err(timed_out(connection.timeout, mirror)),
+            Err(_) => return Err(timed_out(connection.timeout, resume)),
             Ok(Err(status)) => return Err(CtlError::of_change(&status)),
             Ok(Ok(None)) => {
                 return Err(CtlError::Unknown("outcome unknown: the node ended the load without a summary".into()));
@@ -245,11 +246,19 @@ async fn passwords_to_hash(file: &Path, is_limited: bool) -> Result<u64, CtlErro
     }
 }
 
-fn timed_out(timeout: Duration, mirror: bool) -> CtlError {
+/// Returns the option with which a second load does what the first one has left undone.
+fn resume_option(begin: &LoadBegin) -> &'static str {
+    match begin.existing() {
+        _ if begin.mirror => "--mirror",
+        Existing::Replace => "--existing replace",
+        Existing::Unspecified | Existing::Error | Existing::Skip => "--existing skip",
+    }
+}
+
+fn timed_out(timeout: Duration, resume: &str) -> CtlError {
     CtlError::Unknown(format!(
-        "outcome unknown: the node did not reply for {} s\nload again with {} to resume",
-        timeout.as_secs(),
-        if mirror { "--mirror" } else { "--existing skip" }
+        "outcome unknown: the node did not reply for {} s\nload again with {resume} to resume",
+        timeout.as_secs()
     ))
 }
 
@@ -259,7 +268,10 @@ fn failure(summary: &LoadSummary, args: &LoadArgs) -> String {
         return "the file has errors; nothing was changed".to_owned();
     }
     if summary.complete {
-        return "invalid entries were skipped; correct them and load them with --existing skip".to_owned();
+        return format!(
+            "invalid entries were skipped; correct them and load them with {}",
+            resume_option(&args.begin())
+        );
     }
     let mut text = if summary.stopped.is_empty() { "the load stopped".to_owned() } else { summary.stopped.clone() };
     if !args.dry_run {

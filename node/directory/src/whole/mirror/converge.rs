@@ -158,6 +158,7 @@ fn put_uncontested(input: &mut Replay, block: &mut Block<'_>) -> Result<(), Mirr
             } else if wanted.equals(&old.entry, view.schema()) {
                 return Ok(false);
             }
+            unlock(&add.dn, &wanted.lifted_lock(&old.entry, view.schema()), block.target)?;
         }
         if !wanted.rivals(&view)?.is_empty() {
             missing_parent = wanted.occupant.is_none().then(|| key.to_vec());
@@ -166,6 +167,20 @@ fn put_uncontested(input: &mut Replay, block: &mut Block<'_>) -> Result<(), Mirr
         block.push(add).map(|()| false)
     })?;
     block.flush()
+}
+
+/// Removes the attributes of a lock from the entry `dn`.
+fn unlock(dn: &str, attributes: &[&str], target: &dyn Target) -> Result<(), MirrorError> {
+    if attributes.is_empty() {
+        return Ok(());
+    }
+    let remove = |name: &&str| Change {
+        kind: ChangeKind::Replace as i32,
+        attribute: Some(AttributeValues { description: (*name).to_owned(), values: Vec::new() }),
+    };
+    let modify = Modify { dn: dn.to_owned(), changes: attributes.iter().map(remove).collect() };
+    let written = target.write(Operation::Modify(modify))?;
+    written.map(drop).map_err(|Refusal { error, .. }| MirrorError::Refused { dn: dn.to_owned(), error })
 }
 
 /// Writes the remaining entries. A rival that still holds a value is itself among them, so it can

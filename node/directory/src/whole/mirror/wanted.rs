@@ -6,6 +6,7 @@ use crate::change::operational::Operational;
 use crate::change::password::ACCOUNT_ATTRIBUTES;
 use crate::command::Add;
 use crate::error::DirectoryError;
+use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
@@ -19,6 +20,9 @@ use std::collections::BTreeSet;
 /// Every stored entry has these, so their absence from the input is no difference.
 const GENERATED: [&str; 6] =
     ["entryUUID", "entryCSN", "creatorsName", "createTimestamp", "modifiersName", "modifyTimestamp"];
+
+/// What `bindery account lock` sets.
+const LOCK: [&str; 2] = [DISABLED, "pwdAccountLockedTime"];
 
 /// An entry of the input, as it would be stored.
 pub(super) struct Wanted {
@@ -48,8 +52,20 @@ impl Wanted {
             GENERATED.contains(&name) || (!self.is_dumped && ACCOUNT_ATTRIBUTES.contains(&name))
         };
         let (mut new, mut old) = (self.entry.attributes.iter(), stored.attributes.iter());
-        new.all(|new| stored.get(&new.description).is_some_and(|old| same(&new.values, &old.values)))
+        self.lifted_lock(stored, schema).is_empty()
+            && new.all(|new| stored.get(&new.description).is_some_and(|old| same(&new.values, &old.values)))
             && old.all(|old| self.entry.get(&old.description).is_some() || survives(old.description.id))
+    }
+
+    /// Returns the attributes of a lock that `stored` has and must lose, although replacing it
+    /// would keep them. An export of 389 Directory Server has no `entryCSN`, but shows all locks.
+    pub(super) fn lifted_lock(&self, stored: &Entry, schema: &Schema) -> Vec<&'static str> {
+        let has = |entry: &Entry, name: &str| schema.attribute_id(name.as_bytes()).is_some_and(|id| entry.has(id));
+        let is_lifted = |name: &&str| has(stored, name) && !has(&self.entry, name);
+        if self.is_dumped || !has(&self.entry, "nsUniqueId") || !is_lifted(&DISABLED) {
+            return Vec::new();
+        }
+        LOCK.into_iter().filter(is_lifted).collect()
     }
 
     /// Returns this entry's RDN if `old` spells it differently. A suffix cannot be renamed.

@@ -13,6 +13,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use crate::admin::convert;
 use crate::admin::load::job::Job;
+use crate::admin::load::notes::Remark;
 use crate::admin::load::parse::{Fault, Interpreter, Parsed};
 use crate::admin::load::progress::{Counters, Problem, reply};
 
@@ -42,13 +43,18 @@ pub fn run(
     let counters = &job.counters;
     counters.begin_phase(LoadPhase::Checking, 0);
     let mut incoming = Incoming::new(&directory.view(), sort_space)?;
-    if job.options.existing != ExistingMode::Replace {
+    if !job.options.mirror {
         let directory = directory.clone();
-        incoming.keep_existing(move || directory.view());
+        incoming.keep_others(job.options.existing, move || directory.view());
     }
     let interpreter = Interpreter::new(job.options, directory.view().schema().clone(), job.rebase.as_ref(), counters);
     let mut gatherer = Gatherer { job, runtime, interpreter, incoming, ordinal: 0 };
     gatherer.read(input)?;
+    let overwrites = job.options.existing == ExistingMode::Replace && gatherer.ordinal > 0;
+    if overwrites && job.rebase.as_ref().is_some_and(|rebase| !rebase.has_matched()) {
+        let why = "nothing in the input is at or below OLD of --base OLD=NEW, so its entries would overwrite those at their own DNs";
+        return Err(Stopped(why.to_owned()));
+    }
     counters.begin_phase(LoadPhase::Ordering, Counters::get(&counters.entries_read));
     let refuse = |faulty| job.faulty(faulty);
     gatherer
@@ -104,9 +110,12 @@ impl Gatherer<'_> {
         if !self.job.options.dry_run {
             self.hash(batch)?;
         }
-        for Parsed { line, add, .. } in batch.drain(..) {
+        for Parsed { line, mut add, .. } in batch.drain(..) {
             yield_cpu();
             Counters::add(&self.job.counters.entries_read, 1);
+            if self.incoming.drop_taken_uuid(&mut add)? {
+                self.job.counters.remarks.add(Remark::TakenUuid, line);
+            }
             if let Some(faulty) = self.incoming.add(line, self.ordinal, add)? {
                 self.job.faulty(faulty)?;
             }
