@@ -2,14 +2,15 @@
 //! entry's database first, and then the global rules.
 
 use bindery_directory::access::PASSWORD_ATTRIBUTES;
+use bindery_model::dn::Dn;
+use bindery_model::schema::Schema;
 
 use super::directives::Directive;
+use super::layout::Context;
 
 /// Rules for one naming context.
 pub struct ContextRules<'a> {
-    pub suffix: String,
-    /// Whether this context is inside another one, whose rules must not apply to it.
-    pub is_nested: bool,
+    pub context: &'a Context<'a>,
     pub rules: Vec<&'a Directive>,
 }
 
@@ -26,34 +27,30 @@ pub fn are_alike(contexts: &[ContextRules]) -> bool {
 }
 
 /// Returns one line per rule, in evaluation order. The list is empty if slapd had no rules.
-pub fn rules(contexts: &[ContextRules], global: &[&Directive]) -> Vec<String> {
+pub fn rules(contexts: &[ContextRules], global: &[&Directive], schema: &Schema) -> Vec<String> {
     let mut lines = Vec::new();
     if are_alike(contexts) {
-        put(contexts.first().map_or(&[], |context| &context.rules), None, &mut lines);
+        lines.extend(contexts.iter().take(1).flat_map(|first| &first.rules).map(|rule| line(rule)));
     } else {
-        contexts.iter().for_each(|context| put_context(context, global, &mut lines));
+        contexts.iter().for_each(|context| put_context(context, global, schema, &mut lines));
     }
-    put(global, None, &mut lines);
+    lines.extend(global.iter().map(|rule| line(rule)));
     lines
 }
 
-/// Appends `rules`, narrowed to `scope` if given.
-fn put(rules: &[&Directive], scope: Option<&str>, lines: &mut Vec<String>) {
-    lines.extend(rules.iter().map(|rule| line(rule, scope)));
-}
-
 /// Appends the rules of one naming context so that they do not affect the others.
-fn put_context(context: &ContextRules, global: &[&Directive], lines: &mut Vec<String>) {
-    let scope = Some(context.suffix.as_str());
-    let subtree = format!("dn.subtree={}", quoted(&context.suffix));
-    put(&context.rules, scope, lines);
-    if context.rules.is_empty() && global.is_empty() {
+fn put_context(own: &ContextRules, global: &[&Directive], schema: &Schema, lines: &mut Vec<String>) {
+    let subtree = format!("dn.subtree={}", quoted(&own.context.name));
+    let narrow = |rule: &&Directive| narrowed(rule, own.context, schema);
+    lines.extend(own.rules.iter().filter_map(narrow));
+    if own.rules.is_empty() && global.is_empty() {
         // Without any rules, slapd lets everyone read. Do the same, except for passwords.
         let passwords = PASSWORD_ATTRIBUTES.join(",");
         lines.push(format!("access to {subtree} attrs={passwords} by anonymous auth by * none"));
         lines.push(format!("access to {subtree} by * read"));
-    } else if context.is_nested {
-        put(global, scope, lines);
+    } else if own.context.is_nested {
+        // The rules of the context around this one must not apply to it.
+        lines.extend(global.iter().filter_map(narrow));
         lines.push(format!("access to {subtree} by * none"));
     }
 }
@@ -82,20 +79,41 @@ fn target(rule: &Directive) -> &[String] {
     &words[..end]
 }
 
-/// Formats a rule. A rule without a DN selector is narrowed to `scope`, if given.
-pub fn line(rule: &Directive, scope: Option<&str>) -> String {
-    let target = target(rule);
-    let is_dn_valued = target.iter().any(|word| word.to_ascii_lowercase().starts_with("dn"));
-    let mut line = "access to".to_owned();
-    let mut put = |word: &str| line.extend([" ", word]);
-    if let Some(suffix) = scope.filter(|_| !is_dn_valued) {
-        put(&format!("dn.subtree={}", quoted(suffix)));
-        target.iter().filter(|word| *word != "*").for_each(|word| put(&written(word)));
-    } else {
-        target.iter().for_each(|word| put(&written(word)));
-    }
-    rule.words.iter().skip(1 + target.len()).for_each(|word| put(&written(word)));
-    line
+/// Formats a rule.
+pub fn line(rule: &Directive) -> String {
+    format_rule(rule, target(rule).iter().map(|word| written(word)))
+}
+
+fn format_rule(rule: &Directive, what: impl Iterator<Item = String>) -> String {
+    let clauses = rule.words.iter().skip(1 + target(rule).len()).map(|word| written(word));
+    what.chain(clauses).fold("access to".to_owned(), |line, word| line + " " + &word)
+}
+
+/// Formats a rule so that it applies only to entries in `context`, unless it has a DN pattern.
+/// Returns `None` if it names none of them.
+pub fn narrowed(rule: &Directive, context: &Context, schema: &Schema) -> Option<String> {
+    let is_dn = |word: &&String| word.to_ascii_lowercase().starts_with("dn");
+    let style = match target(rule).iter().find(is_dn) {
+        None => "subtree",
+        Some(selector) => {
+            let (key, name) = selector.split_once('=').unwrap_or_default();
+            let style = key.split_once('.').map_or("base", |(_, style)| style).to_ascii_lowercase();
+            let Ok(base) = Dn::parse(name).and_then(|dn| dn.normalize(schema)) else { return Some(line(rule)) };
+            // The root DSE and the schema belong to no database.
+            let is_server = base.is_root() || name.eq_ignore_ascii_case("cn=subschema");
+            match style.as_str() {
+                _ if base.is_under(&context.norm) => return Some(line(rule)),
+                "sub" | "subtree" | "children" if context.norm.is_under(&base) => "subtree",
+                "one" | "onelevel" if context.norm.parent().as_ref() == Some(&base) => "base",
+                "sub" | "subtree" | "children" | "one" | "onelevel" | "base" | "baseobject" | "exact" if !is_server => {
+                    return None;
+                }
+                _ => return Some(line(rule)),
+            }
+        }
+    };
+    let others = target(rule).iter().filter(|word| *word != "*" && !is_dn(word)).map(|word| written(word));
+    Some(format_rule(rule, std::iter::once(format!("dn.{style}={}", quoted(&context.name))).chain(others)))
 }
 
 /// Formats a word in slapd.conf syntax. The value after the first `=` is quoted if it is a DN or

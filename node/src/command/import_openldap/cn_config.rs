@@ -27,6 +27,9 @@ const METADATA_ATTRIBUTES: [&str; 11] = [
     "modifyTimestamp",
     "entryDN",
 ];
+/// Each value of these is one DN, which slapd does not quote even if it contains spaces.
+const DN_ATTRIBUTES: [&str; 6] =
+    ["olcSuffix", "olcRootDN", "olcPPolicyDefault", "olcAccessLogDB", "olcUniqueBase", "olcRefintNothing"];
 
 /// An entry below cn=config.
 struct ConfigEntry {
@@ -205,7 +208,9 @@ fn read_entries(
             let value = String::from_utf8_lossy(&line.value).replace(['\n', '\r'], " ");
             let text = numbered(value.trim()).1.trim().to_owned();
             let name = line.description.to_owned();
-            directives.push(Directive { place: place(line.line), name, words: words(&text), text, origin });
+            let is_dn = DN_ATTRIBUTES.iter().any(|known| known.eq_ignore_ascii_case(&name));
+            let words = if is_dn && !text.starts_with('"') { vec![text.clone()] } else { words(&text) };
+            directives.push(Directive { place: place(line.line), name, words, text, origin });
         }
         entries.push(ConfigEntry { place: place(record.line), path: steps, directives });
     }

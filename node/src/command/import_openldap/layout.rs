@@ -13,12 +13,22 @@ use super::schema;
 
 /// The backends that store their own entries.
 const STORAGE_BACKENDS: [&str; 6] = ["mdb", "hdb", "bdb", "ldbm", "wt", "ldif"];
+/// The translated directives that apply to the whole server, in whatever section they stand.
+const GLOBAL_KEYS: [&str; 7] = [
+    "passwordhash",
+    "authzregexp",
+    "saslregexp",
+    "authzpolicy",
+    "saslauthzpolicy",
+    "attributeoptions",
+    "tlsverifyclient",
+];
 
 /// A suffix of a database.
 pub struct Context<'a> {
     pub directive: &'a Directive,
     pub name: String,
-    norm: NormDn,
+    pub norm: NormDn,
     /// Whether this suffix is below another one.
     pub is_nested: bool,
 }
@@ -48,7 +58,7 @@ pub fn divide<'a>(directives: &'a [Directive], schema: &Schema, notes: &mut Note
     for directive in directives.iter().filter(|one| schema::keyword(one).is_none() && one.origin != Origin::Schema389) {
         if matches!(directive.key().as_str(), "database" | "backend") {
             layout.close(section.replace(Database::new(directive)), &logs, notes);
-        } else if let Some(section) = &mut section {
+        } else if let Some(section) = section.as_mut().filter(|_| !GLOBAL_KEYS.contains(&&*directive.key())) {
             section.take(directive, schema, notes);
         } else {
             layout.global.push(directive);
@@ -116,6 +126,15 @@ impl<'a> Layout<'a> {
         // The rules of nested databases must be evaluated first.
         let depth = |context: &Context| if context.is_nested { context.norm.rdns().len() } else { 0 };
         self.databases.sort_by_key(|database| Reverse(database.contexts.iter().map(depth).max()));
+    }
+
+    /// Returns whether the databases differ in their default password policy, or in having one.
+    pub fn policies_differ(&self) -> bool {
+        let policy = |database: &Database| {
+            let directive = database.directives.iter().find(|one| one.key() == "ppolicydefault");
+            directive.map(|one| one.first().to_ascii_lowercase())
+        };
+        self.databases.windows(2).any(|pair| policy(&pair[0]) != policy(&pair[1]))
     }
 
     pub fn contexts(&self) -> impl Iterator<Item = &Context<'a>> {

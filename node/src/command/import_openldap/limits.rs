@@ -31,9 +31,11 @@ pub struct Limits {
     defaults: Vec<String>,
     /// The selector and remaining arguments of each `limits` directive.
     rules: Vec<(String, Vec<String>)>,
-    everybody: Bounds,
-    anonymous: Bounds,
-    users: Bounds,
+    /// What `sizelimit` and `timelimit` say.
+    fallback: Bounds,
+    /// What the first `limits` directive for all such clients says. slapd ignores later ones.
+    anonymous: Option<Bounds>,
+    users: Option<Bounds>,
 }
 
 impl Limits {
@@ -59,14 +61,15 @@ impl Limits {
             Some(selector) => self.rules.push((selector.clone(), kept)),
             None => self.defaults.extend(kept),
         }
-        let whose = match who.to_ascii_lowercase().as_str() {
-            "*" => &mut self.everybody,
-            "anonymous" => &mut self.anonymous,
-            "users" => &mut self.users,
-            _ => return Ok(()),
-        };
-        whose.entries = entries.or(whose.entries);
-        whose.seconds = seconds.or(whose.seconds);
+        if selector.is_none() {
+            self.fallback =
+                Bounds { entries: entries.or(self.fallback.entries), seconds: seconds.or(self.fallback.seconds) };
+        }
+        for (name, bounds) in [("anonymous", &mut self.anonymous), ("users", &mut self.users)] {
+            if selector.is_some() && (who == "*" || who.eq_ignore_ascii_case(name)) {
+                bounds.get_or_insert(Bounds { entries, seconds });
+            }
+        }
         Ok(())
     }
 
@@ -108,7 +111,7 @@ impl Limits {
     /// holds the per-database limits.
     pub fn settings(global: &Limits, own: &[Limits]) -> Vec<(&'static str, String)> {
         type Pick = fn(&Bounds) -> Option<u32>;
-        type Whose = fn(&Limits) -> &Bounds;
+        type Whose = fn(&Limits) -> &Option<Bounds>;
         let all: [(&str, Whose, Pick, u32); 4] = [
             ("limits.anonymous.entries", |limits| &limits.anonymous, |bounds| bounds.entries, ENTRIES_DEFAULT),
             ("limits.anonymous.seconds", |limits| &limits.anonymous, |bounds| bounds.seconds, SECONDS_DEFAULT),
@@ -117,12 +120,13 @@ impl Limits {
         ];
         let value = |limit: u32| if limit == UNLIMITED { "unlimited".to_owned() } else { limit.to_string() };
         let found = all.into_iter().filter_map(|(name, whose, pick, default)| {
-            let of = |limits: &Limits| pick(whose(limits)).or(pick(&limits.everybody));
+            let by_rule = |limits: &Limits| whose(limits).as_ref().and_then(pick);
+            let of = |limits: &Limits| by_rule(limits).or(pick(&limits.fallback));
             let said: Vec<Option<u32>> = own.iter().map(|limits| of(limits).or(of(global))).collect();
-            let is_said = said.iter().any(Option::is_some);
+            let is_chosen = own.iter().any(|limits| by_rule(limits) == Some(default));
             let largest = said.into_iter().map(|limit| limit.unwrap_or(default)).max();
-            // Where slapd's default was in effect, use Bindery's default.
-            Some((name, value(largest.filter(|limit| is_said && *limit != default)?)))
+            // Where slapd's default was in effect and no rule chose it, use Bindery's default.
+            Some((name, value(largest.filter(|limit| is_chosen || *limit != default)?)))
         });
         found.collect()
     }
@@ -183,6 +187,15 @@ mod tests {
                 "limits.bound.seconds 7"
             ]
         );
+    }
+
+    #[test]
+    fn the_first_matching_rule_decides_wherever_the_defaults_stand() {
+        assert_eq!(
+            settings(&[], &[&["limits * size=unlimited", "limits users size=9 time=9", "sizelimit 2"]]),
+            ["limits.anonymous.entries unlimited", "limits.bound.entries unlimited"]
+        );
+        assert_eq!(settings(&[], &[&["limits users size=500"]]), ["limits.bound.entries 500"]);
     }
 
     #[test]

@@ -238,6 +238,65 @@ fn access_rules_are_scoped_to_their_database() {
 }
 
 #[test]
+fn a_rule_that_names_a_dn_stays_in_its_database() {
+    let narrowed = |what: &str| {
+        let outer = "database mdb\nsuffix dc=a\naccess to * by users read\n";
+        let plan = read(&format!("database mdb\nsuffix ou=in,dc=a\naccess to {what} attrs=cn by * read\n{outer}"));
+        let rule = plan.access.lines().find_map(|line| line.strip_suffix(" attrs=cn by * read"));
+        assert_eq!(rule.is_none(), said(&plan, "access")[0].0 == Outcome::Needless, "{what}");
+        rule.unwrap_or_default().replace("access to ", "").replace('"', "")
+    };
+    for (what, expected) in [
+        ("dn.subtree=DC=A", "dn.subtree=ou=in,dc=a"),
+        ("dn.children=\"\"", "dn.subtree=ou=in,dc=a"),
+        ("dn.one=dc=a", "dn.base=ou=in,dc=a"),
+        ("dn=dc=a", ""),
+        ("dn.subtree=ou=out,dc=a", ""),
+    ] {
+        assert_eq!(narrowed(what), expected, "{what}");
+    }
+    for kept in ["dn.children=ou=in,dc=a", "dn=cn=x,ou=in,dc=a", "dn.base=cn=Subschema", "dn.regex=dc=a"] {
+        assert_eq!(narrowed(kept), kept);
+    }
+}
+
+#[test]
+fn a_dn_in_cn_config_may_contain_spaces() {
+    let plan = read(
+        "dn: olcDatabase={1}mdb,cn=config\nolcDatabase: {1}mdb\nolcSuffix: o=My Company,c=US\n\
+         olcRootDN: cn=Directory Manager\n\ndn: olcOverlay={0}ppolicy,olcDatabase={1}mdb,cn=config\n\
+         olcOverlay: {0}ppolicy\nolcPPolicyDefault: cn=default,ou=password policies,o=My Company,c=US\n",
+    );
+    for line in [
+        "suffix o=My Company,c=US",
+        "# admin cn=Directory Manager",
+        "set password.policy cn=default,ou=password policies,o=My Company,c=US",
+    ] {
+        assert!(plan.settings.lines().any(|own| own == line), "{line}: {}", plan.settings);
+    }
+}
+
+#[test]
+fn different_default_policies_need_a_review() {
+    let outcomes = |policies: [&str; 2]| {
+        let [first, second] = policies;
+        let plan = read(&format!("database mdb\nsuffix o=a\n{first}\ndatabase mdb\nsuffix o=b\n{second}\n"));
+        assert!(plan.settings.contains("set password.policy cn=strict,o=a\n"), "{}", plan.settings);
+        said(&plan, "ppolicy_default").into_iter().map(|(outcome, _)| outcome).collect::<Vec<_>>()
+    };
+    let strict = "ppolicy_default cn=strict,o=a";
+    assert_eq!(outcomes([strict, strict]), [Outcome::Taken; 2]);
+    assert_eq!(outcomes([strict, "ppolicy_default cn=lax,o=b"]), [Outcome::Open; 2]);
+    assert_eq!(outcomes(["", strict]), [Outcome::Open]);
+}
+
+#[test]
+fn global_directives_count_in_a_skipped_database() {
+    let plan = read("database mdb\nsuffix o=a\ndatabase monitor\npassword-hash {SSHA}\n");
+    assert!(plan.settings.contains("set password.scheme {SSHA}\n"), "{}", plan.settings);
+}
+
+#[test]
 fn require_authc_becomes_an_access_rule() {
     let first = |global: &str, own: &str| {
         let plan = read(&format!("{global}\ndatabase mdb\nsuffix o=a\n{own}\naccess to * by * read\n"));

@@ -1,5 +1,6 @@
 //! Translates slapd's directives into schema, settings, access rules and notes for the report.
 
+use bindery_ctl::output::shell_word;
 use bindery_directory::access::{self as rules, AccessRules, Preset};
 use bindery_directory::index::IndexTypes;
 use bindery_directory::index::keys;
@@ -8,7 +9,7 @@ use bindery_model::schema::{AttrId, Schema};
 
 use super::directives::Directive;
 use super::groups::{self, Groups};
-use super::layout::{self, Layout};
+use super::layout::{self, Context, Layout};
 use super::limits::Limits;
 use super::report::Outcome::{self, Needless, Open, Taken};
 use super::report::{Note, Notes};
@@ -44,7 +45,7 @@ pub fn plan(directives: &[Directive]) -> Plan {
     let mut notes = Notes::default();
     let (schema, definitions) = schema::collect(directives, &mut notes);
     let layout = layout::divide(directives, &schema, &mut notes);
-    let mut translation = Translation::new(&schema, notes);
+    let mut translation = Translation::new(&schema, notes, layout.policies_differ());
     let suffixes = translation.naming_contexts(&layout);
     if !suffixes.is_empty() {
         // Programs compare DNs as strings with those that they got from slapd.
@@ -69,6 +70,7 @@ pub fn plan(directives: &[Directive]) -> Plan {
     let (access_is_usable, access_needs) = (checked.is_ok(), checked.unwrap_or_default());
     if !access_is_usable {
         translation.lines.push("# Only the administrator has access until \"bindery access set\" succeeds.".to_owned());
+        translation.lines.push("# After that, delete the next line before you apply this file again.".to_owned());
         translation.lines.push(format!("set {ACCESS_RULES} {}", bindery_ctl::access::CLOSED));
     }
     let settings = translation.settings();
@@ -86,10 +88,12 @@ struct Translation<'a> {
     /// The `authz-regexp` rules collected so far.
     mapping: String,
     administrator: Option<String>,
+    policies_differ: bool,
+    has_policy: bool,
 }
 
 impl<'a> Translation<'a> {
-    fn new(schema: &'a Schema, notes: Notes) -> Translation<'a> {
+    fn new(schema: &'a Schema, notes: Notes, policies_differ: bool) -> Translation<'a> {
         Translation {
             schema,
             notes,
@@ -98,6 +102,8 @@ impl<'a> Translation<'a> {
             unique: String::new(),
             mapping: String::new(),
             administrator: None,
+            policies_differ,
+            has_policy: false,
         }
     }
 
@@ -173,7 +179,7 @@ impl<'a> Translation<'a> {
                 _ if access::requires_bind(directive) => {
                     (Taken, "clients must bind with a password before they can read anything".to_owned())
                 }
-                "ppolicydefault" => self.take("password.policy", directive.first(), "the default password policy"),
+                "ppolicydefault" => self.password_policy(directive.first()),
                 "ppolicyuselockout" if !directive.is_off() => {
                     self.take("password.policy_tells_lock", "on", "clients that ask are told that an account is locked")
                 }
@@ -210,6 +216,24 @@ impl<'a> Translation<'a> {
             self.mapping = all;
         }
         note
+    }
+
+    fn password_policy(&mut self, name: &str) -> (Outcome, String) {
+        let advice = "give the accounts that need another one a pwdPolicySubentry";
+        if self.has_policy && self.policies_differ {
+            return (
+                Open,
+                format!("all naming contexts share one default policy, and an earlier one was imported: {advice}"),
+            );
+        }
+        let note = self.take("password.policy", name, "the default password policy");
+        self.has_policy |= note.0 == Taken;
+        match note {
+            (Taken, _) if self.policies_differ => {
+                (Open, format!("imported, but this default policy now governs all naming contexts: {advice}"))
+            }
+            note => note,
+        }
     }
 
     fn password_scheme(&mut self, directive: &Directive) -> (Outcome, String) {
@@ -300,31 +324,33 @@ impl<'a> Translation<'a> {
     fn administrator(&mut self, name: &str) -> (Outcome, String) {
         let first = self.administrator.get_or_insert_with(|| name.to_owned());
         let text = match first.eq_ignore_ascii_case(name) {
-            true => {
-                "the administrator: set bootstrap.admin_dn before creating the cluster, or uncomment \"admin\" in the \
-                 settings"
-            }
-            false => "all naming contexts share one administrator: grant this DN its permissions with an access rule",
+            true => format!(
+                "the administrator: set bootstrap.admin_dn before creating the cluster, or run: echo {} | bindery config apply -",
+                shell_word(&format!("admin {name}"))
+            ),
+            false => "all naming contexts share one administrator: grant this DN its permissions with an access rule"
+                .to_owned(),
         };
-        (Open, text.to_owned())
+        (Open, text)
     }
 
     /// Returns the contents of the access rules file.
     fn access(&mut self, layout: &Layout, groups: &Groups) -> String {
         let mut contexts = Vec::new();
         for database in &layout.databases {
-            contexts.extend(database.contexts.iter().map(|context| access::ContextRules {
-                suffix: context.name.clone(),
-                is_nested: context.is_nested,
-                rules: access::among(&database.directives),
-            }));
+            contexts.extend(
+                database
+                    .contexts
+                    .iter()
+                    .map(|context| access::ContextRules { context, rules: access::among(&database.directives) }),
+            );
         }
         let are_alike = access::are_alike(&contexts);
-        self.note_access_rules(&layout.global, true, groups);
+        self.note_access_rules(&layout.global, &[], groups);
         for database in &layout.databases {
-            self.note_access_rules(&database.directives, are_alike, groups);
+            self.note_access_rules(&database.directives, if are_alike { &[] } else { &database.contexts }, groups);
         }
-        let mut rules = access::rules(&contexts, &access::among(&layout.global));
+        let mut rules = access::rules(&contexts, &access::among(&layout.global), self.schema);
         let asks = |directives: &[&Directive]| directives.iter().any(|directive| access::requires_bind(directive));
         let closed = layout.databases.iter().filter(|database| asks(&database.directives));
         let closed = closed.flat_map(|database| &database.contexts).map(|context| access::closed(Some(&context.name)));
@@ -347,10 +373,12 @@ impl<'a> Translation<'a> {
         lines("# Read by \"bindery access set\". The first rule that names an entry decides.", &rules)
     }
 
-    fn note_access_rules(&mut self, directives: &[&Directive], are_alike: bool, groups: &Groups) {
+    /// `scopes` are the contexts to which the rules are narrowed, if they are.
+    fn note_access_rules(&mut self, directives: &[&Directive], scopes: &[Context], groups: &Groups) {
+        let are_alike = scopes.is_empty();
         for rule in directives.iter().filter(|one| one.key() == "access") {
             if access::among(&[rule]).len() == 1 {
-                match check_rules(&access::line(rule, None), self.schema, groups).map(RuleNeeds::describe) {
+                match check_rules(&access::line(rule), self.schema, groups).map(RuleNeeds::describe) {
                     Ok(None) => {}
                     Ok(Some(needs)) => self.notes.add(rule, Taken, needs),
                     Err(why) => {
@@ -367,6 +395,9 @@ impl<'a> Translation<'a> {
                 _ if !rule.first().eq_ignore_ascii_case("to") => (Open, "this is not an access rule"),
                 _ if !are_alike && access::has_dn_pattern(rule) => {
                     (Open, "imported, but check its pattern, which may now match in other naming contexts")
+                }
+                _ if !are_alike && scopes.iter().all(|scope| access::narrowed(rule, scope, self.schema).is_none()) => {
+                    (Needless, "it names only entries outside its database, so slapd never uses it")
                 }
                 _ if are_alike => (Taken, "access rules"),
                 _ => (Taken, "access rules, narrowed to their naming context"),

@@ -149,9 +149,8 @@ impl<'a> Groups<'a> {
                 }
                 (Taken, "references follow renames and deletions (from feature level 2)")
             }
-            ("refintnothing", words) => {
-                // cn=config does not quote a DN that contains spaces.
-                let name = checked(PLACEHOLDER, &words.join(" "), self.schema)?;
+            ("refintnothing", _) => {
+                let name = checked(PLACEHOLDER, directive.first(), self.schema)?;
                 if !self.placeholder.get_or_insert_with(|| name.clone()).eq_ignore_ascii_case(&name) {
                     return Err(format!("all naming contexts share one {PLACEHOLDER}; the first was imported"));
                 }
@@ -242,7 +241,7 @@ impl<'a> Groups<'a> {
 
     /// Adds the kinds of dynamic group that an access rule names. slapd needs no overlay for them.
     fn named_by(&mut self, directive: &'a Directive) {
-        let parsed = rules::parse(&access::line(directive, None)).unwrap_or_default();
+        let parsed = rules::parse(&access::line(directive)).unwrap_or_default();
         for (class, attribute) in parsed.iter().flat_map(named_groups) {
             if rule_needs::lists_urls(attribute, self.schema) {
                 self.dynamic.push((directive, self.kind(class, attribute)));
