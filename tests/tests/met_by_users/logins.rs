@@ -6,6 +6,7 @@ use bindery_model::password;
 use bindery_tests::client::Client;
 use bindery_tests::process::{ADMIN_DN, ProcessCluster};
 use bindery_wire::oid::control::PASSWORD_POLICY;
+use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::support::*;
@@ -31,6 +32,18 @@ fn u02_account_show_says_why_no_password_works() {
     }
     load(node, &person("both", &format!("{{CRYPT}}*\nuserPassword: {HASH}")));
     assert_eq!(show("both")["state"], "ok");
+}
+
+#[test]
+fn a_generated_password_fits_the_maximum_length() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    set_policy(node, "pwdCheckQuality: 2\npwdMaxLength: 14\n");
+    let made = login(node, "u0").extended(PASSWORD_MODIFY, None).unwrap().ok().value.unwrap();
+    // The password follows two BER headers.
+    let password = String::from_utf8(made[4..].to_vec()).unwrap();
+    assert_eq!(password.len(), 14);
+    Client::bound(node.ldap, &dn("u0"), &password).unwrap();
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use bindery_directory::command::{ChangeKind, Operation, PasswordEvent, SetAdmin};
 use bindery_directory::op::{configure, modify};
+use bindery_directory::password_policy::{PasswordPolicy, PasswordRefusal};
 use bindery_directory::{Identity, ReadView};
 use bindery_model::dn::Dn;
 use bindery_model::password::Scheme;
@@ -111,7 +112,7 @@ async fn password_modify(
         Some(new) => (new.to_vec(), None),
         None => {
             let policy = account.as_ref().and_then(|target| target.account.as_ref()).map(|account| account.policy);
-            let made = generate(connection, policy.map_or(0, |policy| policy.min_length as usize));
+            let made = generate(connection, policy.unwrap_or_default());
             (made.clone().into_bytes(), Some(made))
         }
     };
@@ -145,11 +146,14 @@ async fn password_modify(
     Ok(answer.with_value(value))
 }
 
-/// Generates a password that meets the policy's minimum length.
-fn generate(connection: &Connection, length_min: usize) -> String {
+/// Generates a password that has a length that the policy allows.
+fn generate(connection: &Connection, policy: PasswordPolicy) -> String {
     let mut made = connection.server.passwords.generate();
-    while made.len() < length_min.min(limits::PASSWORD_BYTES) {
+    while made.len() < (policy.min_length as usize).min(limits::PASSWORD_BYTES) {
         made.push_str(&connection.server.passwords.generate());
+    }
+    if policy.accepts(made.as_bytes()) == Err(PasswordRefusal::TooLong) {
+        made.truncate(policy.max_length as usize);
     }
     made
 }
