@@ -118,7 +118,7 @@ pub fn plain_lines(rules: &str) -> String {
     let lines = rules.lines().map(|line| {
         if let Some(comment) = line.trim_start().strip_prefix('#') {
             // Directly below the first line of a rule, the comment is an alternative to that line.
-            in_comment |= !awaits_clause && rule_target(comment.trim_start_matches('#')).is_some_and(is_target);
+            in_comment |= !awaits_clause && is_rule(comment.trim_start_matches('#'));
             return "";
         }
         let mut words = line.split_whitespace().map(str::to_ascii_lowercase).peekable();
@@ -144,9 +144,12 @@ fn rule_target(line: &str) -> Option<&str> {
     Some(line.split_whitespace().find(|word| !is_opening(word)).unwrap_or_default())
 }
 
-/// Tells a rule from a remark such as "access to the phone numbers".
-fn is_target(word: &str) -> bool {
-    word == "*" || word.contains('=')
+/// Tells the first line of a rule from a remark such as "access to ou=people is for staff".
+fn is_rule(comment: &str) -> bool {
+    let Some(target) = rule_target(comment).map(str::to_ascii_lowercase) else { return false };
+    let key = target.split_once('=').and_then(|(key, _)| key.split('.').next());
+    let is_selector = target == "*" || matches!(key, Some("dn" | "attr" | "attrs" | "filter"));
+    is_selector || target.is_empty() && comment.split_whitespace().count() > 1
 }
 
 /// Refuses rules whose patterns are in curly quotes. As part of a regular expression these would
@@ -208,6 +211,9 @@ mod tests {
             ("  ## to dn.sub=dc=x \\\n attrs=sn\n by users write\n{2}to * by * read", " {2}to * by * read"),
             ("#access to *\n by users write\nsizelimit 5", " sizelimit 5"),
             ("# access to the names, for everyone\n by users read", " by users read"),
+            ("  # access to ou=people is needed\n by users read", " by users read"),
+            ("# access\n by users read", " by users read"),
+            ("#access to\n#  attrs=sn\n by * read", ""),
             ("# by dn=cn=x write\n by users read", " by users read"),
             ("access to attrs=sn\n#access to attrs=o\n by users read", " access to attrs=sn by users read"),
         ] {
