@@ -68,7 +68,6 @@ fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
         "" => None,
         text => Some(Filter::parse(text).map_err(|error| format!("{text}: {error}"))?),
     };
-    let mut sink = args.sink()?;
     let scratch = Scratch::new(&std::env::temp_dir())?;
     let store = StoreOptions { arena_bytes: ARENA_BYTES, ..StoreOptions::default() };
     let failed = |why: AnyError| format!("{}: {why}", backup.display());
@@ -79,6 +78,7 @@ fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
     let directory = Directory::open(Arc::new(OsFiles), &scratch.path(), options)?;
     let view = directory.view();
     let walk = Walk::new(view.clone(), &args.base)?;
+    let mut sink = args.sink()?;
     let mut writer = Writer::new(BufWriter::with_capacity(CHUNK_BYTES, Output { sink: &mut sink, is_closed: false }))
         .wrapping(!args.no_wrap);
     let entries = admin::write_ldif(&view, walk, filter.as_ref(), &mut writer);
