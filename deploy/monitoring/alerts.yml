@@ -16,6 +16,14 @@ groups:
         annotations:
           summary: "The cluster has no leader and cannot accept writes"
           description: "No majority of the voters can reach each other, or a rebooted node is waiting for one that is down. Reads return the last applied state."
+      - alert: BinderyNodeCutOff
+        # BinderyReadsUnconfirmed misses a node that nobody reads from.
+        expr: bindery_raft_leader_known == 0 and on () max(bindery_raft_leader_known) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running, but does not hear the leader"
+          description: "The node receives no changes, so the cluster survives one failure less."
       - alert: BinderyLeaderUnstable
         expr: changes(bindery_raft_term[15m]) > 4
         labels: {severity: warning}

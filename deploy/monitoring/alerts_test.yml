@@ -33,6 +33,22 @@ tests:
             exp_annotations:
               summary: "The cluster has no leader and cannot accept writes"
               description: "No majority of the voters can reach each other, or a rebooted node is waiting for one that is down. Reads return the last applied state."
+  - name: BinderyNodeCutOff
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_leader_known{instance="a"}', values: "1x10 0x20"}
+      - {series: 'bindery_raft_leader_known{instance="b"}', values: "1x4 0x26"}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: BinderyNodeCutOff, exp_alerts: []}
+      - eval_time: 8m
+        alertname: BinderyNodeCutOff
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b is running, but does not hear the leader"
+              description: "The node receives no changes, so the cluster survives one failure less."
+      # Without any leader, BinderyNoLeader speaks for all nodes.
+      - {eval_time: 15m, alertname: BinderyNodeCutOff, exp_alerts: []}
   - name: BinderyLeaderUnstable
     interval: 1m
     input_series:
