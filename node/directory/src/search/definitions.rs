@@ -1,8 +1,9 @@
-//! Finds dynamic groups and subentries that select nothing because they cannot be understood.
+//! Finds dynamic groups and subentries that select nothing because of a mistake in them.
 
 use crate::access::Identity;
 use crate::error::DirectoryError;
 use crate::state::view::ReadView;
+use bindery_model::filter::ResolvedFilter;
 
 impl ReadView {
     /// Returns the DN of each such entry, and the reason.
@@ -10,12 +11,23 @@ impl ReadView {
     /// # Errors
     /// Fails if the store does.
     pub fn unusable_definitions(&self) -> Result<Vec<(String, String)>, DirectoryError> {
-        let (mut urls, mut found) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
         if let Some(groups) = self.groups(&self.asker(&Identity::Admin)) {
-            groups.each_url(|group, url| urls.extend(url.err().map(|why| (group, why))))?;
-        }
-        for (group, why) in urls {
-            found.push((self.dn_of(group)?.unwrap_or_default(), format!("a member URL is ignored: {why}")));
+            let mut urls = Vec::new();
+            groups.each_url(|group, url| urls.push((group, url)))?;
+            for (group, url) in urls {
+                let why = match url {
+                    Err(why) => why,
+                    Ok(url) if is_never(&url.filter, true) => {
+                        "its filter cannot match; check the names of its attributes and its values".to_owned()
+                    }
+                    Ok(url) if !url.base.is_root() && groups.find(&url.base.key())?.is_none() => {
+                        "its base does not exist".to_owned()
+                    }
+                    Ok(_) => continue,
+                };
+                found.push((self.dn_of(group)?.unwrap_or_default(), format!("a member URL is ignored: {why}")));
+            }
         }
         let why = r#"subtreeSpecification is ignored: write it as in RFC 3672, like { base "ou=people" }"#;
         found.extend(
@@ -25,5 +37,18 @@ impl ReadView {
                 .map(|own| (own.dn.clone(), why.to_owned())),
         );
         Ok(found)
+    }
+}
+
+/// Returns whether its undefined items keep `filter` from ever having the `result`.
+fn is_never(filter: &ResolvedFilter, result: bool) -> bool {
+    match (filter, result) {
+        (ResolvedFilter::Undefined, _) => true,
+        (ResolvedFilter::Item { .. }, _) => false,
+        (ResolvedFilter::Not(inner), _) => is_never(inner, !result),
+        (ResolvedFilter::And(parts), true) | (ResolvedFilter::Or(parts), false) => {
+            parts.iter().any(|part| is_never(part, result))
+        }
+        (ResolvedFilter::And(parts) | ResolvedFilter::Or(parts), _) => parts.iter().all(|part| is_never(part, result)),
     }
 }

@@ -53,3 +53,26 @@ fn unusable_definitions_select_nothing_and_are_reported() {
     let reported: Vec<_> = node.view().unusable_definitions().unwrap().into_iter().map(|(dn, _)| dn).collect();
     assert_eq!(reported, [GROUP, SUBENTRY]);
 }
+
+#[test]
+fn a_member_url_is_reported_if_its_base_is_missing_or_its_filter_cannot_match() {
+    let mut node = two_people();
+    node.add(GROUP, &[("objectClass", &["groupOfURLs"])]).unwrap();
+    for (base, filter, expected) in [
+        (TOP, "(uid=ann)", None),
+        ("", "(uid=ann)", None),
+        (TOP, "(|(uid=ann)(typo=1))", None),
+        (TOP, "(!(&(uid=bob)(typo=1)))", None),
+        ("ou=gone,dc=example,dc=com", "(uid=ann)", Some("base does not exist")),
+        (TOP, "(typo=1)", Some("filter cannot match")),
+        (TOP, "(&(uid=ann)(!(typo=1)))", Some("filter cannot match")),
+        (TOP, "(!(|(uid=bob)(uidNumber=many)))", Some("filter cannot match")),
+    ] {
+        let url = format!("ldap:///{base}??sub?{filter}");
+        node.modify(GROUP, &[(Replace, "memberURL", &[&url])]).unwrap();
+        let reported = node.view().unusable_definitions().unwrap();
+        assert_eq!(reported.len(), usize::from(expected.is_some()), "{url}");
+        assert!(reported.iter().zip(expected).all(|((_, why), part)| why.contains(part)), "{url}: {reported:?}");
+        assert_eq!(node.matching(&ADMIN, "(memberOf=*)").is_empty(), expected.is_some(), "{url}");
+    }
+}
