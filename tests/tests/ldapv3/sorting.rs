@@ -13,6 +13,9 @@ use bindery_wire::oid::control;
 
 use crate::support::{Site, admin, set, set_rules, sorted_by, window};
 
+/// The part of a value that decides its place.
+const ORDERED_BYTES: usize = 209;
+
 fn in_order(found: &Found) -> Vec<String> {
     found.entries.iter().map(|entry| entry.dn.clone()).collect()
 }
@@ -44,7 +47,8 @@ pub fn virtual_list_view(site: &mut Site<'_>) {
 
 /// Returns what RFC 2891 sorts an entry by: its least value. An entry without one comes last.
 fn key_of(entry: &Entry, name: &str) -> (bool, Option<(i64, String)>) {
-    let key = |value: String| {
+    let key = |mut value: String| {
+        value.truncate(ORDERED_BYTES);
         if name == "uidNumber" { (value.parse().unwrap(), String::new()) } else { (0, value.to_lowercase()) }
     };
     let least = entry.values(name).into_iter().map(key).min();
@@ -66,7 +70,8 @@ fn directory(rng: &mut Rng, count: usize) -> String {
         ldif += &format!("dn: cn=e{n},{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\nl: l{}\n", n % 7);
         for name in ["sn", "title"] {
             for nth in 0..[0, 1, 1, 1, 2][rng.below(5) as usize] {
-                let stem = ["a", "B", "c c", &"m".repeat(150)][rng.below(4) as usize].to_owned();
+                let long = "m".repeat(ORDERED_BYTES - 2) + &"n".repeat([0, 0, 1, 31][rng.below(4) as usize]);
+                let stem = ["a", "B", "c c", &long][rng.below(4) as usize].to_owned();
                 ldif += &format!("{name}: {stem}{}{nth}\n", rng.below(count as u64 / 8));
             }
         }
@@ -138,7 +143,8 @@ fn sorted_paged_and_windowed_searches_agree_with_the_plain_search() {
     set_rules(node, &format!("{hidden}\naccess to attrs=title val.regex=^a by * none\naccess to * by * read"));
     let mut admins: Vec<Client> = cluster.nodes.iter().map(admin).collect();
     let mut users: Vec<Client> = cluster.nodes.iter().map(|node| login(node, "u0")).collect();
-    let filters = ["(&)", "(l=l4)", "(!(l=l1))", "(sn=b*)", "(|(uidNumber>=1500)(title=c*))", "(l=none)"];
+    let filters =
+        ["(&)", "(l=l4)", "(!(l=l1))", "(sn=b*)", "(|(uidNumber>=1500)(title=c*))", "(l=none)", "(!(uidNumber=*))"];
     let orders: [&[&str]; 8] = [
         &["sn"],
         &["-sn"],
@@ -151,7 +157,7 @@ fn sorted_paged_and_windowed_searches_agree_with_the_plain_search() {
     ];
     for keys in orders {
         for round in 0..scaled(4, 12) {
-            let filter = filters[if round < 2 { 0 } else { rng.below(6) as usize }];
+            let filter = filters[if round < 2 { 0 } else { rng.below(filters.len() as u64) as usize }];
             println!("{filter} by {keys:?}, round {round}");
             check(if round % 2 == 0 { &mut admins } else { &mut users }, &mut rng, filter, keys);
         }
