@@ -236,3 +236,44 @@ fn u118_dump_does_not_take_a_format_for_a_file_name() {
     let folder = tempfile::tempdir().unwrap();
     fails(&bindery(&["dump", "-o", "json", "--data", "."]).current_dir(&folder).output().unwrap(), "always LDIF");
 }
+
+#[test]
+fn a_record_may_name_an_attribute_in_several_ways() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let record = |uid: &str| {
+        let start = format!("dn: {}\nobjectClass: inetOrgPerson\n", dn(uid));
+        start + "cn: one\nuserPassword: secret\nsn: s\ncommonName: two\n2.5.4.3: three\n\n"
+    };
+    // The first load is a bulk load, and the second is not.
+    for (uid, top) in [("ada", TOP), ("bob", "")] {
+        load(node, &(top.to_owned() + &record(uid)));
+        assert_eq!(found(node, &format!("(&(uid={uid})(cn=one)(cn=two)(cn=three)(sn=s))")), Some(1));
+        login(node, uid);
+    }
+    assert!(!node.admin_ok(&["dump"]).contains("secret"));
+}
+
+#[test]
+fn a_dry_run_reports_a_password_that_is_too_long() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let input = file(node, "long.ldif", TOP.to_owned() + &person("ada", &"x".repeat(1025)));
+    for options in [&["--dry-run"][..], &[]] {
+        fails(&node.admin(&[&["load", &input], options].concat()), "longer than 1024 bytes");
+    }
+}
+
+#[test]
+fn a_load_warns_if_its_own_policy_comes_too_late_for_its_passwords() {
+    let policy = format!("cn=policy,{SUFFIX}");
+    let class = "objectClass: device\nobjectClass: pwdPolicy\npwdAttribute: userPassword";
+    let ada = person("ada", "secret").trim_end().to_owned() + &format!("\npwdPolicySubentry: {policy}\n");
+    let input = format!("{TOP}dn: {policy}\n{class}\npwdMustChange: TRUE\n\n{ada}");
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    has(&load(node, &input), "load it again with --existing replace");
+    let again = node.admin(&["load", "--existing", "replace", &file(node, "again.ldif", &input)]);
+    assert!(again.status.success() && !text(&again).contains("warning"), "{}", text(&again));
+    assert_eq!(found(node, "(&(pwdReset=TRUE)(pwdChangedTime=*))"), Some(1));
+}

@@ -1,10 +1,10 @@
 //! Repeated loads during a migration.
 
 use std::collections::BTreeSet;
-use std::process::Output;
+use std::process::{Command, Output};
 
 use bindery_tests::count::scaled;
-use bindery_tests::process::{Node, SUFFIX};
+use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX};
 
 use crate::support::*;
 
@@ -173,6 +173,32 @@ fn a_load_never_gives_two_entries_one_uuid() {
         }
         assert_eq!(found(node, "(&(uid=a)(entryUUID=*))"), Some(1));
     }
+}
+
+#[test]
+fn a_bulk_load_does_not_repeat_a_uuid_of_the_skeleton() {
+    let kept = [TOP, &account("renamed", SUFFIX, 1, 1), &account("b", SUFFIX, 2, 2)].concat();
+    let cluster = loaded(single(), &kept);
+    let node = &cluster.nodes[0];
+    let padding = "# Only a large input takes the bulk path.\n".repeat(110_000);
+    let input = [account("a", SUFFIX, 1, 3), account("b", SUFFIX, 2, 2), padding].concat();
+    let summary = node.admin_ok(&["load", "-o", "json", "--existing", "skip", &file(node, "restored.ldif", input)]);
+    has(&summary.replace(' ', ""), "\"bulk\":true");
+    has(&summary, "dropped the entryUUID of 1 entry");
+    assert_eq!(found(node, "(entryUUID=00000000-0000-4000-8000-000000000001)"), Some(1));
+    assert_eq!(found(node, "(&(uid=a)(entryUUID=*))"), Some(1));
+}
+
+#[test]
+fn healthcheck_names_entries_that_share_a_uuid_until_one_gets_another() {
+    let cluster = loaded(single(), &[TOP, &account("a", SUFFIX, 1, 1), &account("copy", SUFFIX, 1, 2)].concat());
+    let node = &cluster.nodes[0];
+    has(&text(&node.admin(&["healthcheck"])), &format!("{} and {}", dn("a"), dn("copy")));
+    let change = format!("dn: {}\nreplace: entryUUID\nentryUUID: 00000000-0000-4000-8000-000000000002\n", dn("copy"));
+    let mut modify = Command::new("ldapmodify");
+    modify.args(["-x", "-e", "relax", "-H", &node.url(), "-D", ADMIN_DN, "-w", ADMIN_PASSWORD]);
+    succeeds(&modify.args(["-f", &file(node, "change.ldif", change)]).output().unwrap(), "");
+    assert!(!text(&node.admin(&["healthcheck"])).contains("entryUUID"));
 }
 
 #[test]

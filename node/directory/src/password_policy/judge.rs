@@ -273,6 +273,11 @@ impl PasswordPolicy {
         state.reset = self.must_change && !by_owner;
     }
 
+    /// Returns whether a user must ever replace a password that an administrator has set.
+    pub(crate) fn ends_given_passwords(&self) -> bool {
+        self.must_change || self.max_age_s > 0
+    }
+
     /// Returns the number of old passwords to keep.
     pub(crate) fn history(&self) -> usize {
         self.in_history.min(HISTORY_MAX) as usize

@@ -61,15 +61,27 @@ impl ReadView {
         Ok(Checker { rules: (checks && (is_ppm || rules.understood > 0)).then_some(rules), warnings })
     }
 
-    /// Returns the warnings about all policies, each with its DN. Without an index on
-    /// `objectClass`, it examines only the default policy.
-    pub fn password_policy_warnings(&self) -> Result<Vec<String>, DirectoryError> {
-        let ids: Vec<u64> = match self.find_special("pwdPolicy", "pwdAttribute")?.and_then(|found| found.ids) {
+    /// Returns all policies, or only the default one without an index on `objectClass`.
+    fn password_policy_ids(&self) -> Result<Vec<u64>, DirectoryError> {
+        Ok(match self.find_special("pwdPolicy", "pwdAttribute")?.and_then(|found| found.ids) {
             Some(ids) => ids.iter_from(0).take(POLICIES_MAX).collect(),
             None => self.password_policy_id(None)?.into_iter().collect(),
-        };
+        })
+    }
+
+    /// Counts the policies under which a password from an administrator must be replaced, at once
+    /// or when it expires.
+    pub fn expiring_password_policies(&self) -> Result<usize, DirectoryError> {
+        self.password_policy_ids()?.into_iter().try_fold(0, |count, id| {
+            let policy = self.with_entry(id, |entry| PasswordPolicy::read(&entry, &self.config.schema))?.flatten();
+            Ok(count + usize::from(policy.is_some_and(|policy| policy.ends_given_passwords())))
+        })
+    }
+
+    /// Returns the warnings about all policies, each with its DN.
+    pub fn password_policy_warnings(&self) -> Result<Vec<String>, DirectoryError> {
         let mut warnings = Vec::new();
-        for id in ids {
+        for id in self.password_policy_ids()? {
             let dn = self.dn_of(id)?.unwrap_or_default();
             warnings.extend(self.password_checker(id)?.warnings.iter().map(|warning| format!("{dn}: {warning}")));
         }

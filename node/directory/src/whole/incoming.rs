@@ -12,14 +12,12 @@
 //! Sorting stays within the given memory budget for input of any size.
 
 use super::bulk::{Duplicates, EXISTS, NameRecord, Ordinals, Problem, SortSpace, SortedValues, UniqueValues, damaged};
+use super::uuids::UUID;
 use crate::change::new_entry::{self, Origin, Spelled};
 use crate::change::operational::Operational;
 use crate::command::{Add, AttributeValues, COMMAND_BYTES_MAX, ExistingMode};
 use crate::error::Stop;
 use crate::error::{DirectoryError, OpError, OpErrorKind};
-use crate::index::idset::IdSet;
-use crate::index::keys::KeyMaker;
-use crate::index::{IndexTypes, posting};
 use crate::settings::Settings;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
@@ -33,8 +31,6 @@ use bindery_model::schema::Schema;
 use bindery_store::{Sorted, Sorter, Spool, Spooled};
 use prost::Message;
 use std::sync::Arc;
-
-const UUID: &str = "entryUUID";
 
 /// Number of lookups before the view is refreshed, so that no version stays pinned for long.
 const LOOKUPS_PER_VIEW: u64 = 1_000;
@@ -115,7 +111,7 @@ impl Incoming {
         let given = add.attributes.iter().find(|own| is_uuid(own)).and_then(|own| own.values.first());
         let Some((given, kept)) = given.zip(self.kept.as_ref()) else { return Ok(false) };
         let view = (kept.newest)();
-        let holders = uuid_holders(&view, given)?;
+        let holders = view.uuid_holders(given)?;
         let Some(name) = Name::parse(&add.dn, &self.schema).ok().filter(|_| !holders.is_empty()) else {
             return Ok(false);
         };
@@ -253,17 +249,6 @@ fn find_duplicates(
         }
         Ok(view.unique_holder(at, attribute, key)?.is_some_and(|id| !may_change(id)))
     })
-}
-
-/// Returns the entries that the index lists for `uuid`, or none if there is no index.
-fn uuid_holders(view: &ReadView, uuid: &[u8]) -> Result<IdSet, DirectoryError> {
-    let index = view.schema().attribute_id(UUID.as_bytes()).and_then(|id| view.indexes().find(id));
-    let Some(index) = index.filter(|index| index.ready.has(IndexTypes::EQUALITY)) else { return Ok(IdSet::Empty) };
-    let mut key = None;
-    if let Some(mut maker) = KeyMaker::new(index, IndexTypes::EQUALITY, view.schema()) {
-        maker.each_key(&[uuid], view.schema(), &mut |made| key = Some(made.to_vec()));
-    }
-    Ok(key.map_or(Ok(IdSet::Empty), |key| posting::read(view.store(), index.tree, &key, 0))?)
 }
 
 /// An ancestor of the current entry, from either the input or the directory.

@@ -9,6 +9,7 @@
 //!   on each node.
 //! * `incoming` validates and orders a load into a non-empty directory.
 //! * `mirror` makes subtrees equal to such a load.
+//! * `uuids` finds the entries that loads have given the same `entryUUID`.
 //! * `index_range` produces the posting lists of an online index build.
 //! * `consistency` checks the trees against each other, using `pair_sum` for indexes.
 
@@ -22,3 +23,4 @@ pub(crate) mod load_store;
 pub mod mirror;
 pub(crate) mod pair_sum;
 pub(crate) mod snapshot;
+mod uuids;

@@ -90,7 +90,9 @@ async fn run(job: Job, requests: Streaming<LoadRequest>, _permit: OwnedSemaphore
     let (chunks, input) = mpsc::channel(CHUNK_QUEUE_LEN);
     let receiving = tokio::spawn(receive::run(requests, chunks, options.mirror));
     let mut input = Chunks::new(input);
-    let (ended, bulk) = match begin_bulk(&job, &mut input).await {
+    let begun = begin_bulk(&job, &mut input).await;
+    let policies_before = job.shared.parts.directory.view().expiring_password_policies().unwrap_or_default();
+    let (ended, bulk) = match begun {
         Ok(Some(terms)) => (initial::run(&job, terms, input, receiving.abort_handle()).await, true),
         Ok(None) => (incremental::run(&job, input).await, false),
         Err(status) => (Err(status), false),
@@ -106,8 +108,10 @@ async fn run(job: Job, requests: Streaming<LoadRequest>, _permit: OwnedSemaphore
             let cpu_ms = process::cpu_ms().saturating_sub(cpu_ms);
             let mut summary = counters.summary(&end, bulk, started.elapsed(), cpu_ms);
             if summary.complete && !options.dry_run {
-                let advice = notes::advice(&summary, &job.shared.parts.directory.view());
-                summary.notes.extend(advice);
+                let view = job.shared.parts.directory.view();
+                let late = notes::late_policy(Counters::get(&counters.new_accounts), policies_before, &view);
+                let advice = notes::advice(&summary, &view);
+                summary.notes.extend(advice.into_iter().chain(late));
             }
             tracing::info!(
                 complete = summary.complete,

@@ -67,6 +67,15 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
     }
 }
 
+/// Warns if a load has brought a policy that came too late for its own `new_accounts`.
+/// `policies_before` is what [`ReadView::expiring_password_policies`] returned when it began.
+pub fn late_policy(new_accounts: u64, policies_before: usize, view: &ReadView) -> Option<String> {
+    let is_late = new_accounts > 0 && view.expiring_password_policies().is_ok_and(|now| now > policies_before);
+    let warning = "warning: pwdMustChange and pwdMaxAge of a policy in this input do not apply to its clear passwords; \
+                   if they should, load it again with --existing replace";
+    is_late.then(|| warning.to_owned())
+}
+
 /// Returns advice on a load that has been completed.
 pub fn advice(summary: &LoadSummary, view: &ReadView) -> Vec<String> {
     // The load has succeeded even if the policies cannot be read. `healthcheck` reports that.

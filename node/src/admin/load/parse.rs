@@ -1,12 +1,14 @@
 //! Converts LDIF records to entries.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bindery_directory::command::{Add, AttributeValues};
+use bindery_model::entry::AttributeDescription;
 use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, Record};
-use bindery_model::password;
+use bindery_model::password::{self, MAX_CLEAR_BYTES};
 use bindery_model::schema::Schema;
 
 use super::job::{ClearPolicy, Options};
@@ -39,7 +41,12 @@ impl<'a> Interpreter<'a> {
 
     /// Converts a record to an entry, and locates its cleartext passwords.
     pub fn entry(&self, record: Record<'_>) -> Result<Parsed, Fault> {
-        let Lines { line, dn, lines, clear: clear_lines } = self.lines(record)?;
+        let Lines { line, dn, mut lines, clear: mut clear_lines } = self.lines(record)?;
+        if self.merge_spellings(&mut lines) {
+            let is_clear =
+                |line: &AttributeLine<'_>| names(line.description, USER_PASSWORD) && password::is_clear(&line.value);
+            clear_lines = (0..lines.len()).filter(|at| is_clear(&lines[*at])).collect();
+        }
         let mut attributes = Vec::new();
         let mut clear = Vec::new();
         let mut before = 0;
@@ -54,9 +61,27 @@ impl<'a> Interpreter<'a> {
         Ok(Parsed { line, add: Add { dn: dn.into_owned(), attributes }, clear })
     }
 
+    /// Joins the groups of lines that name one attribute in different ways, such as `cn` and
+    /// `commonName`. Returns whether there were any.
+    pub fn merge_spellings(&self, lines: &mut [AttributeLine<'_>]) -> bool {
+        let (mut first_groups, mut has_merged) = (BTreeMap::new(), false);
+        for group in lines.chunk_by_mut(|left, right| left.group == right.group) {
+            let Ok(description) = AttributeDescription::parse(group[0].description.as_bytes(), &self.schema) else {
+                continue;
+            };
+            let first = *first_groups.entry(description).or_insert(group[0].group);
+            has_merged |= first != group[0].group;
+            group.iter_mut().for_each(|line| line.group = first);
+        }
+        if has_merged {
+            lines.sort_by_key(|line| line.group);
+        }
+        has_merged
+    }
+
     /// Returns the attribute lines of an entry or an add, without memberOf.
     pub fn lines<'r>(&self, record: Record<'r>) -> Result<Lines<'r>, Fault> {
-        let Record { line, mut dn, content } = record;
+        let Record { line: first_line, mut dn, content } = record;
         let mut lines = match content {
             Content::Entry(lines) => lines,
             Content::Change { change: Change::Add(lines), controls, .. }
@@ -90,6 +115,10 @@ impl<'a> Interpreter<'a> {
             }
             if password::is_clear(&line.value) {
                 self.allow_clear(line.line, &dn)?;
+                if password::clear_of(&line.value).is_some_and(|clear| clear.len() > MAX_CLEAR_BYTES) {
+                    let what = format!("the password is longer than {MAX_CLEAR_BYTES} bytes");
+                    return Err(Fault::Entry(Problem { line: first_line, dn: dn.into_owned(), what }));
+                }
                 clear.push(at);
             } else if password::defect(&line.value).is_some() {
                 let scheme = password::scheme_of(&line.value).unwrap_or_default().chars().take(SCHEME_CHARS_MAX);
@@ -98,7 +127,10 @@ impl<'a> Interpreter<'a> {
                     .add(Remark::UnusablePassword(scheme.collect::<String>().to_ascii_uppercase()), line.line);
             }
         }
-        Ok(Lines { line, dn, lines, clear })
+        if !clear.is_empty() && !lines.iter().any(|line| line.description.eq_ignore_ascii_case("entryCSN")) {
+            Counters::add(&self.counters.new_accounts, 1);
+        }
+        Ok(Lines { line: first_line, dn, lines, clear })
     }
 
     /// Returns whether the syntax of the line's attribute forbids `value`.

@@ -31,6 +31,8 @@ pub struct Counters {
     pub passwords_hashed: AtomicU64,
     /// Entries that had memberOf values.
     pub member_of_dropped: AtomicU64,
+    /// Records with a cleartext password that, unlike those of a dump, bring no account state.
+    pub new_accounts: AtomicU64,
     /// The time spent hashing passwords.
     pub hashing_us: AtomicU64,
     /// The current [`LoadPhase`], its progress, and its total (0 if unknown).

@@ -20,6 +20,7 @@ use crate::state::view::ReadView;
 use crate::tree::name::{Name, Names};
 use crate::tree::stored::{self, Encoded};
 use crate::tree::tables;
+use crate::whole::uuids::UUID;
 use bindery_model::dn::NormDn;
 use bindery_model::entry::{Attribute, Entry};
 use bindery_model::ldif::AttributeLine;
@@ -224,6 +225,26 @@ impl Checker {
             Ok(ready) => collected.add(rules.view.schema(), &ready, (key, value), entries).map(|()| None),
             Err(error) => Ok(Some(Problem { line, dn: dn.to_owned(), error })),
         }
+    }
+
+    /// Removes the `entryUUID` from the `lines` of a new entry if an entry of the skeleton has it.
+    /// Returns whether it did.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub fn drop_taken_uuid(&self, dn: &str, lines: &mut Vec<AttributeLine<'_>>) -> Result<bool, DirectoryError> {
+        let Rules { view, skeleton, .. } = &self.rules;
+        if skeleton.is_empty() {
+            return Ok(false);
+        }
+        let is_uuid = |line: &AttributeLine<'_>| line.description.eq_ignore_ascii_case(UUID);
+        let Some(given) = lines.iter().find(|line| is_uuid(line)) else { return Ok(false) };
+        let is_taken = !view.uuid_holders(&given.value)?.is_empty()
+            && Name::parse(dn, view.schema()).is_ok_and(|name| !skeleton.contains_key(&name.norm.key()));
+        if is_taken {
+            lines.retain(|line| !is_uuid(line));
+        }
+        Ok(is_taken)
     }
 
     /// Appends the entries of the skeleton to `entries`, unchanged and with their ids. Returns

@@ -8,6 +8,9 @@ use super::groups::{self, Memberships};
 use super::passwords::{of_password_policy, of_passwords};
 use crate::admin::handler::access_review;
 
+/// Enough pairs of entries to show a pattern.
+const PAIRS_SHOWN: usize = 3;
+
 /// Runs the checks on the entries and the settings. `passes_through` says whether the node has a
 /// server for `{SASL}` passwords.
 pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> {
@@ -17,7 +20,16 @@ pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> 
     };
     let checks =
         [of_passwords(view, passes_through), of_password_policy(view), of_access(view), groups::of_definitions(view)];
-    checks.into_iter().map(|found| found.unwrap_or_else(unreadable)).chain(Memberships::of(view).warnings()).collect()
+    let checks = checks.into_iter().chain(of_uuids(view).transpose());
+    checks.map(|found| found.unwrap_or_else(unreadable)).chain(Memberships::of(view).warnings()).collect()
+}
+
+/// Warns about entries that share an `entryUUID`, as copied records in an LDIF file do.
+fn of_uuids(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {
+    let pairs: Vec<String> = view.shared_uuids(PAIRS_SHOWN)?.iter().map(|pair| pair.join(" and ")).collect();
+    let what = format!("entries share an entryUUID, so sync replicas keep only one of them: {}", pairs.join("; "));
+    let remedy = "replace the entryUUID of one of each pair with \"ldapmodify -e relax\", and check again";
+    Ok((!pairs.is_empty()).then(|| finding("UUIDs", "", HealthLevel::Warning, what, remedy)))
 }
 
 fn of_access(view: &ReadView) -> Result<HealthFinding, DirectoryError> {

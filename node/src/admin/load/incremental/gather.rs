@@ -7,7 +7,7 @@ use bindery_directory::bulk::{Problem as Faulty, SortSpace};
 use bindery_directory::command::ExistingMode;
 use bindery_directory::{DirectoryError, Incoming, Placed, yield_cpu};
 use bindery_model::ldif::{RawRecord, Reader};
-use bindery_model::password::{self, MAX_CLEAR_BYTES};
+use bindery_model::password;
 use bindery_proto::admin::LoadPhase;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
@@ -147,19 +147,10 @@ impl Gatherer<'_> {
         Ok(())
     }
 
-    /// Hashes the cleartext passwords in a batch. Rejects entries whose password is too long.
-    fn hash(&self, batch: &mut Vec<Parsed>) -> Result<(), Stopped> {
+    /// Hashes the cleartext passwords in a batch.
+    fn hash(&self, batch: &mut [Parsed]) -> Result<(), Stopped> {
         if batch.iter().all(|parsed| parsed.clear.is_empty()) {
             return Ok(());
-        }
-        let too_long = |parsed: &mut Parsed| {
-            let mut values =
-                parsed.clear.iter().map(|(attribute, value)| &parsed.add.attributes[*attribute].values[*value]);
-            values.any(|value| password::clear_of(value).is_some_and(|clear| clear.len() > MAX_CLEAR_BYTES))
-        };
-        for parsed in batch.extract_if(.., too_long) {
-            let what = format!("the password is longer than {MAX_CLEAR_BYTES} bytes");
-            self.job.fault(Fault::Entry(Problem { line: parsed.line, dn: parsed.add.dn, what }))?;
         }
         let mut work = Vec::new();
         for (at, Parsed { add, clear, .. }) in batch.iter().enumerate() {

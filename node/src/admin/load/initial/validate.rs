@@ -10,12 +10,13 @@ use bindery_directory::OpErrorKind;
 use bindery_directory::bulk::{Checked, Checker, Entries};
 use bindery_directory::command::ExistingMode;
 use bindery_model::ldif::{DEFAULT_MAX_RECORD_BYTES, RawRecord, Reader};
-use bindery_model::password::{self, MAX_CLEAR_BYTES};
+use bindery_model::password;
 use parking_lot::Mutex;
 
 use super::work::{Halt, Work, outcome};
+use crate::admin::load::notes::Remark;
 use crate::admin::load::parse::{Fault, Interpreter, Lines};
-use crate::admin::load::progress::{Counters, Problem};
+use crate::admin::load::progress::Counters;
 
 /// The limits of a batch. They make the cost of passing it between threads negligible.
 const BATCH_RECORDS: usize = 256;
@@ -203,7 +204,7 @@ fn check_all(work: &Work, interpreter: &Interpreter<'_>, worker: Worker, exchang
         let mut entries = exchange.spare_entries.lock().pop().unwrap_or_default();
         for (at, record) in records[..length].iter().enumerate() {
             let parsed = record.parse().map_err(Fault::from).and_then(|record| interpreter.lines(record));
-            let Lines { line, dn, lines, .. } = match parsed.and_then(|parsed| hash(work, parsed)) {
+            let Lines { line, dn, mut lines, .. } = match parsed.and_then(|parsed| hash(work, parsed)) {
                 Ok(parsed) => parsed,
                 Err(Fault::Stop(why)) => return Err(Halt::Stopped(why)),
                 Err(Fault::Entry(problem)) => {
@@ -212,7 +213,15 @@ fn check_all(work: &Work, interpreter: &Interpreter<'_>, worker: Worker, exchang
                 }
             };
             Counters::add(&work.job.counters.entries_read, 1);
-            match checker.add(line, first + at as u64, &dn, &lines, &mut entries)? {
+            if checker.drop_taken_uuid(&dn, &mut lines)? {
+                work.job.counters.remarks.add(Remark::TakenUuid, line);
+            }
+            let mut faulty = checker.add(line, first + at as u64, &dn, &lines, &mut entries)?;
+            // Few records name an attribute in two ways, so only refused ones pay for the search.
+            if faulty.is_some() && interpreter.merge_spellings(&mut lines) {
+                faulty = checker.add(line, first + at as u64, &dn, &lines, &mut entries)?;
+            }
+            match faulty {
                 Some(faulty) if skips && faulty.error.kind == OpErrorKind::EntryAlreadyExists => {
                     Counters::add(&work.job.counters.skipped, 1);
                 }
@@ -255,10 +264,6 @@ fn hash<'r>(work: &Work, mut parsed: Lines<'r>) -> Result<Lines<'r>, Fault> {
     for at in std::mem::take(&mut parsed.clear) {
         let value = &mut parsed.lines[at].value;
         let Some(clear) = password::clear_of(value) else { continue };
-        if clear.len() > MAX_CLEAR_BYTES {
-            let what = format!("the password is longer than {MAX_CLEAR_BYTES} bytes");
-            return Err(Fault::Entry(Problem { line: parsed.line, dn: parsed.dn.into_owned(), what }));
-        }
         let started = std::time::Instant::now();
         let hashing = work.job.shared.parts.passwords.hash(work.job.options.scheme, clear.to_vec());
         let hashed = work.runtime.block_on(hashing);
