@@ -33,6 +33,8 @@ pub struct Connection {
     pub(super) identity: Identity,
     /// During such a request, the identity that the client has bound as.
     proxy: Option<Box<Identity>>,
+    /// The identity that has authenticated, if its SASL bind has asked for another one.
+    login: Option<Box<Identity>>,
     /// The mechanism of the last bind, which is part of the names that `authz.regexp` maps.
     pub(super) mechanism: Option<Mechanism>,
     pub(super) scram: Option<Box<ScramLogin>>,
@@ -80,6 +82,7 @@ impl Connection {
         Connection {
             identity: Identity::Anonymous,
             proxy: None,
+            login: None,
             mechanism: None,
             scram: None,
             transaction: None,
@@ -122,7 +125,12 @@ impl Connection {
         if let Identity::User { dn, .. } = std::mem::replace(&mut self.identity, Identity::Anonymous) {
             self.last_bind.dn = dn;
         }
-        (self.must_change, self.transaction) = (false, None);
+        (self.must_change, self.transaction, self.login) = (false, None, None);
+    }
+
+    /// Gives the client that has just authenticated the rights of `other` until its next bind.
+    pub(super) fn bind_as(&mut self, other: Identity) {
+        self.login = Some(Box::new(std::mem::replace(&mut self.identity, other)));
     }
 
     /// Gives the client the rights of `other` until the request ends.
@@ -138,7 +146,12 @@ impl Connection {
     }
 
     pub(super) fn is_proxy(&self) -> bool {
-        self.proxy.is_some()
+        self.authenticated().is_some()
+    }
+
+    /// Returns the identity that has authenticated, if the client acts as another one.
+    fn authenticated(&self) -> Option<&Identity> {
+        self.login.as_deref().or(self.proxy.as_deref())
     }
 
     /// Returns the identity that the client has bound as, whoever it acts as.
@@ -154,7 +167,7 @@ impl Connection {
     /// Describes the connection if the access rules of `view` or the history need to know it.
     pub(super) fn peer(&self, view: &ReadView) -> Option<Peer> {
         (self.is_proxy() || view.rules_need_peer())
-            .then(|| self.link.describe(self.proxy.as_ref().map(|own| view.dn_of_identity(own))))
+            .then(|| self.link.describe(self.authenticated().map(|own| view.dn_of_identity(own))))
     }
 
     /// Returns `view` as this client sees it. Every view that checks rights must come from here.
@@ -190,7 +203,7 @@ impl Connection {
                 connection: self.open.number,
                 peer: self.link.peer,
                 who: &self.identity,
-                proxy: self.proxy.as_deref(),
+                proxy: self.authenticated(),
                 session: &self.session,
                 operation,
                 what: what(view.schema()),
@@ -304,7 +317,7 @@ impl Connection {
     /// Fails if the client's account has been deleted or deliberately locked since the bind. It
     /// normally reads the account only once per version.
     pub(super) fn require_active(&mut self, view: &ReadView) -> Result<(), Answer> {
-        for identity in self.proxy.as_deref().into_iter().chain([&self.identity]) {
+        for identity in self.login.as_deref().into_iter().chain(self.proxy.as_deref()).chain([&self.identity]) {
             let Identity::User { id, .. } = *identity else { continue };
             let version = Some((id, view.applied_index()));
             if self.unrestricted == version {

@@ -1,8 +1,11 @@
 //! Passwords and policies that behave as in slapd.
 
+use std::process::Command;
+use std::time::{Duration, Instant};
+
 use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::process::{ClusterOptions, Node, SUFFIX};
-use bindery_tests::support::{TOP, dn, file, loaded, login, people, person, set_policy, single, with_tls};
+use bindery_tests::support::{HASH, TOP, dn, fails, file, loaded, login, people, person, set_policy, single, with_tls};
 use bindery_wire::oid::control;
 
 use crate::logins::change_password;
@@ -17,7 +20,8 @@ fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password()
     let mut remote = loaded(ClusterOptions { nodes: 1, ..with_tls() }, &people(1));
     let (ca, url) = (remote.certificates().join("ca.crt"), format!("ldaps://{}", remote.nodes[0].ldaps));
     let extra = format!("[ldap.pass_through]\nurls = [{url:?}]\nname = \"uid=%u,{SUFFIX}\"\nca = {ca:?}");
-    let ldif = [TOP, &person("far", "{SASL}u0@EXAMPLE.COM"), &person("lost", "{SASL}nobody")].concat();
+    let both = person("both", &format!("{{SASL}}nobody\nuserPassword: {HASH}"));
+    let ldif = [TOP, &person("far", "{SASL}u0@EXAMPLE.COM"), &person("lost", "{SASL}nobody"), &both].concat();
     let cluster = loaded(ClusterOptions { extra, ..single() }, &ldif);
     let node = &cluster.nodes[0];
     set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 3\n");
@@ -32,9 +36,26 @@ fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password()
 
     remote.nodes[0].kill();
     assert_eq!([(); 4].map(|()| bind(node, "far", "secret")), [52; 4]);
+    // Guesses at a local password are slowed down, but lock nobody out.
+    let began = Instant::now();
+    assert_eq!([(); 14].map(|()| bind(node, "both", "guess")), [52; 14]);
+    assert!(began.elapsed() >= Duration::from_millis(375));
+    assert_eq!(bind(node, "both", "secret"), 0);
     remote.nodes[0].start();
     remote.wait_ready(PATIENCE);
     assert_eq!(bind(node, "far", "secret"), 0);
+}
+
+#[test]
+fn scram_does_not_lock_an_account_that_cannot_use_it_yet() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    set(node, "password.scheme", "{SCRAM-SHA-256}");
+    set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 2\n");
+    let mut login = Command::new("ldapwhoami");
+    login.args(["-Q", "-N", "-H", &node.url(), "-Y", "SCRAM-SHA-256", "-U", "u0", "-w", "secret"]);
+    (0..3).for_each(|_| fails(&login.output().unwrap(), "(49)"));
+    assert_eq!(bind(node, "u0", "secret"), 0);
 }
 
 #[test]

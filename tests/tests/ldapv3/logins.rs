@@ -1,6 +1,7 @@
 //! Proofs for the ways to log in and to act as somebody else.
 
 use std::io;
+use std::process::Command;
 
 use bindery_tests::client::{Asked, Client, Outcome};
 use bindery_tests::process::ADMIN_DN;
@@ -106,6 +107,13 @@ pub fn external(site: &mut Site<'_>) {
     assert!(!by_certificate(site, None).status.success());
     connect(site).sasl("EXTERNAL", b"").unwrap().is(7);
 
+    // Acting as itself does not make a process one of the users.
+    let own = format!("!authzid=dn:gidNumber={gid}+uidNumber={uid},cn=peercred,cn=external,cn=auth");
+    let mut read = Command::new("ldapsearch");
+    read.args(["-Q", "-Y", "EXTERNAL", "-H", &socket_url(site.node), "-LLL", "-b", &site.dn("ann"), "sn"]);
+    let (direct, proxied) = (read.output().unwrap(), read.args(["-e", &own]).output().unwrap());
+    assert!(direct.stdout.is_empty() && proxied.stdout.is_empty() && direct.status == proxied.status, "{proxied:?}");
+
     let rules = format!(
         "authz-regexp cn=viewer ldap:///{}??one?(sn=Abel) authz-regexp uidNumber={uid},cn=peercred {}",
         site.base,
@@ -138,6 +146,14 @@ pub fn plain(site: &mut Site<'_>) {
     site.replace(&[], "bob", "authzTo", &[&cy]).ok();
     client.sasl("PLAIN", message.as_bytes()).unwrap().ok();
     assert_eq!(client.who_am_i().unwrap(), format!("dn:{cy}"));
+
+    // The connection remembers who has logged in.
+    replace(&mut client, &cy, "mail", &["c@example.net"]).unwrap().ok();
+    has(&site.node.admin_ok(&["history", &cy]), &format!("through {}", site.dn("bob")));
+    site.node.admin_ok(&["account", "lock", &site.dn("bob")]);
+    replace(&mut client, &cy, "mail", &["d@example.net"]).unwrap().is(50);
+    client.bind(&cy, "secret").unwrap().ok();
+    replace(&mut client, &cy, "mail", &["d@example.net"]).unwrap().ok();
 }
 
 pub fn scram(site: &mut Site<'_>) {

@@ -1,6 +1,6 @@
 //! Bind (RFC 4511 4.2, RFC 4513 5.1).
 
-use bindery_directory::{Identity, Mechanism};
+use bindery_directory::Mechanism;
 use bindery_wire::ResultCode;
 use bindery_wire::oid::control;
 use bindery_wire::request::{Authentication, BindRequest};
@@ -23,7 +23,7 @@ pub async fn bind(connection: &mut Connection, request: &BindRequest<'_>, contro
         }
         Ok(answer) => answer,
         Err(refusal) => {
-            (connection.identity, connection.must_change) = (Identity::Anonymous, false);
+            connection.forget_identity();
             refusal
         }
     }

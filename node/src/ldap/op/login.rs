@@ -44,6 +44,8 @@ pub(super) enum Proof<'a> {
     Password(&'a [u8]),
     /// It has shown that it knows the password behind this stored value, or has failed to.
     Knows(Option<&'a [u8]>),
+    /// No stored value suits its mechanism. Its password may be right, so it must lock nobody out.
+    Unverifiable,
 }
 
 /// Binds the connection as `name`, if the proof and the password policy allow it.
@@ -89,6 +91,7 @@ pub(super) async fn log_in(
 async fn decide_elsewhere(server: &Server, stored: &[Vec<u8>], proof: Proof<'_>) -> Option<bool> {
     let clear = match proof {
         Proof::Knows(value) => return Some(stored.iter().any(|own| Some(&own[..]) == value)),
+        Proof::Unverifiable => return Some(false),
         Proof::Password(clear) => clear,
     };
     let mut is_right = server.passwords.verify(stored, clear).await.ok();
@@ -130,7 +133,7 @@ pub(super) async fn try_password(
             (decoy.account, &decoy.passwords, decoy.has_policy)
         }
     };
-    let is_open = !locked && !matches!(tried, Account::Unknown(_));
+    let is_open = !locked && !matches!(tried, Account::Unknown(_)) && !matches!(proof, Proof::Unverifiable);
     let from = connection.link.peer.map(|peer| peer.ip());
     let attempt = Attempt { account: tried, source: from.map_or(0, source_of), last };
     let throttles = || server.reads.latest().settings().in_force().throttles_guessing;
@@ -142,8 +145,14 @@ pub(super) async fn try_password(
         }
         _ => {
             let decide = async { Some(is_open && decide_elsewhere(server, stored, proof).await?) };
-            let unknown = || Answer::unavailable("the server that verifies this password does not answer");
-            Box::pin(server.passwords.pace_login(attempt, &throttles, decide)).await?.ok_or_else(unknown)?
+            let Some(is_right) = Box::pin(server.passwords.pace_login(attempt, &throttles, decide)).await? else {
+                // The client still learns that it has not guessed a local password.
+                if stored.iter().any(|value| password::remote_name(value).is_none()) && throttles() {
+                    Box::pin(server.passwords.throttle().pace(tried, name, from, false)).await?;
+                }
+                return Err(Answer::unavailable("the server that verifies this password does not answer"));
+            };
+            is_right
         }
     };
     if is_right || throttles() {

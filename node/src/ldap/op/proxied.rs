@@ -46,6 +46,8 @@ pub(super) fn authorized(connection: &Connection, view: &ReadView, authz_id: &st
         _ => return Err(Answer::authorization_denied("an authorization identity is dn:DN or u:NAME")),
     };
     match other {
+        // Its own name must not make a client one of `users`, or the next holder of that name.
+        Ok(other) if other.dn().is_some() && other.dn() == connection.identity.dn() => Ok(connection.identity.clone()),
         Ok(other) if view.may_act_as(&connection.identity, &other)? => Ok(other),
         Err(error) if error.kind != OpErrorKind::InvalidDnSyntax => Err(error.into()),
         _ => Err(denied()),

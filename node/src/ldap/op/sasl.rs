@@ -83,8 +83,11 @@ pub(super) async fn bind(
         (_, Some(login)) => {
             drop(view);
             let signature = login.exchange.conclude(message).map_err(Answer::sasl_failed)?;
-            let known = login.stored.as_deref().filter(|_| signature.is_some());
-            let answer = log_in(connection, &login.dn, Proof::Knows(known), controls).await?;
+            let proof = match login.stored.as_deref() {
+                Some(stored) => Proof::Knows(signature.is_some().then_some(stored)),
+                None => Proof::Unverifiable,
+            };
+            let answer = log_in(connection, &login.dn, proof, controls).await?;
             match signature.filter(|_| answer.code() == ResultCode::SUCCESS) {
                 Some(signature) => (answer.with_value(signature.into()), login.authz_id),
                 None => return Ok(answer),
@@ -137,14 +140,14 @@ async fn act_as(connection: &mut Connection, authz_id: &str, controls: &RequestC
     let denied = || Answer::insufficient_access(proxied::DENIED);
     let other = proxied::authorized(connection, &view, &authz_id)
         .map_err(|answer| if answer.code() == ResultCode::AUTHORIZATION_DENIED { denied() } else { answer })?;
-    if other.dn() != connection.identity.dn() {
+    if other != connection.identity {
         if !has_prefix && matches!(other, Identity::External { .. }) {
             return Err(denied());
         }
         if connection.must_change {
             return Err(Answer::change_password_first());
         }
-        connection.identity = other;
+        connection.bind_as(other);
     }
     connection.require_active(&view).map_err(|_| denied())
 }
