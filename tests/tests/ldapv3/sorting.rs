@@ -6,7 +6,7 @@ use bindery_tests::client::{Asked, Client, Entry, Found, Search, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::SUFFIX;
-use bindery_tests::support::{loaded, login, people};
+use bindery_tests::support::{TOP, loaded, login, people, single};
 use bindery_wire::control::sort::SortResponse;
 use bindery_wire::control::virtual_list_view::{VlvResponse, VlvTarget};
 use bindery_wire::oid::control;
@@ -129,6 +129,16 @@ fn check(clients: &mut [Client], rng: &mut Rng, filter: &str, keys: &[&str]) {
     }
 }
 
+/// Entries that were added one after another are read with one cursor, which here reaches the end
+/// of the directory first.
+#[test]
+fn a_sort_keeps_older_entries_that_follow_the_newest_one() {
+    let entry = |cn| format!("dn: cn={cn},{SUFFIX}\nobjectClass: device\n\n");
+    let cluster = loaded(single(), &(TOP.to_owned() + &["c", "d", "a", "b"].map(entry).concat()));
+    let found = admin(&cluster.nodes[0]).with(&[sorted_by(&["cn"])], |client| client.search(&search(SUFFIX, "(cn=*)")));
+    assert_eq!(in_order(&found.ok()), ["a", "b", "c", "d"].map(|cn| format!("cn={cn},{SUFFIX}")));
+}
+
 #[test]
 fn sorted_paged_and_windowed_searches_agree_with_the_plain_search() {
     let mut rng = Rng::new(crate::fuzz::seed());
@@ -145,7 +155,9 @@ fn sorted_paged_and_windowed_searches_agree_with_the_plain_search() {
     let mut users: Vec<Client> = cluster.nodes.iter().map(|node| login(node, "u0")).collect();
     let filters =
         ["(&)", "(l=l4)", "(!(l=l1))", "(sn=b*)", "(|(uidNumber>=1500)(title=c*))", "(l=none)", "(!(uidNumber=*))"];
-    let orders: [&[&str]; 8] = [
+    let orders: [&[&str]; 9] = [
+        // Long runs of this order are the order of creation.
+        &["cn"],
         &["sn"],
         &["-sn"],
         &["title"],

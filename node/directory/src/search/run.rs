@@ -288,8 +288,9 @@ impl Run<'_, '_> {
             let step = before.is_some() && before == id.checked_sub(1);
             before = Some(id);
             let end = if step {
-                let placed = if cursor.valid() { cursor.next()? } else { cursor.seek(&key)? };
-                let here = placed && (cursor.key() == key || cursor.seek(&key)? && cursor.key() == key);
+                // The ids of a sorted search do not ascend, so the cursor may be anywhere.
+                let is_next = cursor.valid() && cursor.next()? && cursor.key() == key;
+                let here = is_next || cursor.seek(&key)? && cursor.key() == key;
                 if here { self.look_at(id, cursor.value(), sink)? } else { None }
             } else {
                 let found = store.get(ID2ENTRY, &key, |value| {
