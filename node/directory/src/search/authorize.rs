@@ -112,8 +112,8 @@ impl ReadView {
         }
     }
 
-    /// Returns whether `client` may act as `other`, as `authz.policy` decides. The administrator
-    /// may act as anybody, and nobody else as the administrator.
+    /// Returns whether `client` may act as `other`, who is somebody else, as `authz.policy`
+    /// decides. The administrator may act as anybody, and nobody else as the administrator.
     ///
     /// # Errors
     /// Fails like [`ReadView::mapped`].
@@ -124,7 +124,6 @@ impl ReadView {
             (Identity::Anonymous, _) => false,
             (Identity::Admin, _) | (_, Identity::Anonymous) => true,
             (_, Identity::Admin) => false,
-            _ if client.dn() == other.dn() => true,
             _ => match self.settings().in_force().proxy_policy {
                 ProxyPolicy::None => false,
                 ProxyPolicy::To => to()?,
