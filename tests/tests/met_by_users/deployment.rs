@@ -56,6 +56,21 @@ fn u82_an_upgrade_restarts_all_members_or_none() {
 }
 
 #[test]
+fn an_upgrade_stops_if_a_node_fails_after_its_restart() {
+    let fails_later = format!("{FIVE_MEMBERS} *\"node1 /bindery status\"*) ! grep -q 'sleep 30' calls;;");
+    let (output, calls, _) = with_scripted_docker("upgrade", &fails_later);
+    fails(&output, "up -d --no-deps node1");
+    assert_eq!(calls.matches("up -d").count(), 1, "{calls}");
+}
+
+#[test]
+fn a_failed_upgrade_keeps_the_daily_backups() {
+    let (output, calls, _) = with_scripted_docker("upgrade", &format!("{FIVE_MEMBERS} *\"-T certs\") return 1;;"));
+    assert!(!output.status.success() && calls.ends_with("-T certs\n"), "{calls}");
+    assert!(!calls.lines().any(|call| call.ends_with(" backup")), "{calls}");
+}
+
+#[test]
 fn u83_the_daily_backups_can_be_listed() {
     let folder = tempfile::tempdir().unwrap();
     let (old, new) = ("directory-2025-01-01T000000Z.bindery", "directory-2025-01-02T000000Z.bindery");
