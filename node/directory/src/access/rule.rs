@@ -155,9 +155,42 @@ impl Rule {
         self.to.value.is_some()
             || self.by.iter().any(|clause| clause.own_value || clause.who.iter().any(Who::is_extended))
     }
+
+    /// Removes the spaces between the RDNs of regular expressions. slapd ignores them, and no DN
+    /// would match them.
+    pub(crate) fn join_rdns(&mut self) {
+        self.to.dn.iter_mut().for_each(Pattern::join_rdns);
+        self.by.iter_mut().flat_map(|clause| &mut clause.who).for_each(Who::join_rdns);
+    }
+}
+
+impl Pattern {
+    fn join_rdns(&mut self) {
+        if self.style != Style::Regex {
+            return;
+        }
+        let mut parts = self.text.split(',');
+        let mut joined = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            // The spaces in `[^, ]` and `, *` do no harm, and have a meaning.
+            let rest = part.trim_start_matches(' ');
+            let is_in_class = joined.matches('[').count() > joined.matches(']').count();
+            let is_kept = is_in_class || rest.starts_with(['*', '?', '+', '{']);
+            joined.extend([",", if is_kept { part } else { rest }]);
+        }
+        self.text = joined;
+    }
 }
 
 impl Who {
+    fn join_rdns(&mut self) {
+        match self {
+            Who::Dn(pattern) => pattern.join_rdns(),
+            Who::Real(inner) => inner.join_rdns(),
+            _ => {}
+        }
+    }
+
     fn is_extended(&self) -> bool {
         match self {
             Who::Dn(pattern) => matches!(pattern.style, Style::Level(_)),

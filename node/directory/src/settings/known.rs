@@ -417,7 +417,8 @@ impl KnownSetting {
 /// has one line per setting.
 fn access_rules(text: &str, schema: &Schema) -> Result<String, OpError> {
     let refuse = |error| OpError::new(OpErrorKind::InvalidAttributeSyntax, error);
-    let rules = access::parse(text).map_err(|error| refuse(error.to_string()))?;
+    let mut rules = access::parse(text).map_err(|error| refuse(error.to_string()))?;
+    rules.iter_mut().for_each(access::Rule::join_rdns);
     AccessRules::check(&rules, schema).map_err(refuse)?;
     Ok(rules.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
 }
@@ -452,6 +453,14 @@ mod tests {
             assert_eq!(known.check(known.default, &schema).unwrap(), known.default, "{}", known.name);
         }
         assert!(KNOWN_SETTINGS.windows(2).all(|pair| pair[0].name < pair[1].name));
+    }
+
+    #[test]
+    fn dn_patterns_are_stored_without_spaces_that_nothing_matches() {
+        let rule = |pattern: &str| format!("access to dn.regex=\"{pattern}\" by realdn.regex=\"{pattern}\" none");
+        let stored = |pattern: &str| access_rules(&rule(pattern), &Schema::shipped()).unwrap();
+        assert_eq!(stored("^uid=[^,]+, ou=a b,  (o|c)=x, .*"), rule("^uid=[^,]+,ou=a b,(o|c)=x,.*"));
+        assert_eq!(stored("^uid=[^, ]+, *ou=a, ?o=x"), rule("^uid=[^, ]+, *ou=a, ?o=x"));
     }
 
     #[test]

@@ -62,7 +62,7 @@ pub fn prepare_all(
             Operation::SetSetting(setting) => {
                 let known = KnownSetting::find(&setting.name)?;
                 if let Some(value) = &mut setting.value {
-                    // Apply runs `check` too, so its text must stay the same in all versions.
+                    // Unlike `check`, this names the line of each invalid rule.
                     if known.name == ACCESS_RULES
                         && let Some(why) = access::AccessRules::errors_by_line(value, schema)
                     {
@@ -149,7 +149,6 @@ pub fn revert_if_duplicates(view: &ReadView, before: &Settings) -> Option<(Comma
     Some((Command::new(&Identity::Admin, Operation::SetSetting(setting)), why))
 }
 
-/// The refusal text for a directory that has not been bootstrapped.
 pub(crate) fn suffix_add(batch: &mut Batch, context: &Context, suffix: Suffix) -> Result<Done, Stop> {
     change(batch, context, |record| {
         record.naming_contexts.push(suffix.dn);
