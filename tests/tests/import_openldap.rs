@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use bindery_tests::client::{Client, search};
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ProcessCluster, SUFFIX};
+use bindery_tests::support::single;
 use serde_json::Value;
 
 /// The cn=config of a slapd with a custom schema and two databases.
@@ -104,8 +105,31 @@ fn an_import_preserves_the_behaviour_of_slapd() {
 }
 
 #[test]
+fn rules_still_refuse_logins_if_slapd_required_authentication() {
+    let cluster = ProcessCluster::start(single());
+    let (node, out) = (&cluster.nodes[0], cluster.path().join("import"));
+    let config = "database mdb\nsuffix dc=example,dc=com\nrequire authc\n\
+        access to filter=(uid=ada) attrs=userPassword by * none\n\
+        access to dn.regex=\"^uid=bob, dc=\" attrs=userPassword by anonymous ssf=128 auth\n\
+        access to * by * read\n";
+    let person = |uid| format!("dn: uid={uid},{SUFFIX}\nobjectClass: account\nobjectClass: simpleSecurityObject\n");
+    let people = ["ada", "bob", "eve"].map(|uid| person(uid) + &format!("uid: {uid}\nuserPassword: secret\n"));
+    let entries = format!("dn: {SUFFIX}\nobjectClass: domain\ndc: example\n\n{}", people.join("\n"));
+    write(cluster.path(), &[("slapd.conf", config), ("entries.ldif", &entries)]);
+    node.admin_ok(&["import-openldap", text(&cluster.path().join("slapd.conf")), "--out", text(&out), "--apply"]);
+    node.admin_ok(&["load", text(&cluster.path().join("entries.ldif"))]);
+
+    let mut client = Client::connect(node.ldap).expect("a connection");
+    let mut log_in = |uid| {
+        let code = client.bind(&format!("uid={uid},{SUFFIX}"), "secret").expect("an answer").code;
+        (code, client.search(&search(SUFFIX, "(uid=*)")).expect("an answer").entries.len())
+    };
+    assert_eq!(["ada", "bob", "eve"].map(&mut log_in), [(49, 0), (49, 0), (0, 3)]);
+}
+
+#[test]
 fn imported_overlays_select_the_groups_and_references() {
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let cluster = ProcessCluster::start(single());
     let (node, folder) = (&cluster.nodes[0], cluster.path());
     let conf = format!(
         "database mdb\nsuffix {SUFFIX}\noverlay memberof\nmemberof-group-oc groupOfUniqueNames\n\
@@ -134,7 +158,7 @@ fn imported_overlays_select_the_groups_and_references() {
 
 #[test]
 fn an_unreadable_configuration_changes_nothing() {
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let cluster = ProcessCluster::start(single());
     let (node, folder) = (&cluster.nodes[0], cluster.path());
     let before = node.admin_ok(&["config", "export"]);
     let out = folder.join("import");

@@ -63,7 +63,7 @@ pub use search::sort::{ListPosition, ListTarget, ListView, SortKey, Sorter};
 pub use search::walk::{Walk, WalkedEntry};
 pub use settings::{
     ACCESS_RULES, AUTHZ_REGEXP, CONFORMANCE_LEVEL, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, Mechanism,
-    ReadLevel, Screen, SearchLimits, Settings,
+    ReadLevel, Screen, SearchLimits, Settings, check_unique,
 };
 pub use state::applied::Applied;
 pub use state::digest::{RecordedDigest, content_digest, entries as entries_in};

@@ -1,5 +1,6 @@
 //! The attributes that a rule covers: its `attrs=` list, resolved against a schema.
 
+use super::rule::Target;
 use crate::tree::well_known::EXTENSIBLE_OBJECT;
 use bindery_model::entry::{AttributeDescription, covers_options};
 use bindery_model::schema::{AttrId, Schema};
@@ -89,6 +90,11 @@ impl Covered {
                 }
             }
     }
+}
+
+/// Returns whether the `attrs=` list of `target` is valid and covers `attribute` without options.
+pub fn covers(target: &Target, attribute: AttrId, schema: &Schema) -> bool {
+    Covered::new(&target.attributes, schema).is_ok_and(|covered| covered.has(Item::Attribute(attribute)))
 }
 
 pub(super) fn is_extensible(class: &str, schema: &Schema) -> bool {

@@ -43,6 +43,7 @@ mod value;
 pub(crate) use asker::{Asker, Granted, meets};
 pub(crate) use client::{Lookup, Subject};
 pub use compiled::AccessRules;
+pub use covered::covers;
 pub(crate) use delegation::{Delegation, check_delegations};
 pub(crate) use dependence::Dependence;
 pub use identity::Identity;

@@ -24,4 +24,5 @@ pub(crate) use relations::{IdRange, Reference};
 pub(crate) use replicated::NAMING_CONTEXTS_MAX;
 pub use replicated::Settings;
 pub(crate) use replicated::{SettingValue, SettingsRecord};
+pub use unique::check_unique;
 pub(crate) use unique::{Domain, Unique, unique_index};

@@ -48,6 +48,14 @@ fn refuse<T>(what: impl Into<String>) -> Result<T, OpError> {
     Err(OpError::new(OpErrorKind::InvalidAttributeSyntax, format!("{UNIQUE}: {}", what.into())))
 }
 
+/// Validates a value of the setting, as far as that needs no directory.
+///
+/// # Errors
+/// Describes the first invalid domain.
+pub fn check_unique(text: &str, schema: &Schema) -> Result<(), OpError> {
+    Unique::parse(text, schema).map(drop)
+}
+
 impl Unique {
     /// Parses the setting and checks that it can be enforced. Call this before changing the
     /// settings or the schema.

@@ -55,18 +55,6 @@ fn put_context(own: &ContextRules, global: &[&Directive], schema: &Schema, lines
     }
 }
 
-/// Returns a rule that lets anonymous clients do nothing but bind, in `scope` or everywhere.
-pub fn closed(scope: Option<&str>) -> String {
-    let what = scope.map_or_else(|| "*".to_owned(), |suffix| format!("dn.subtree={}", quoted(suffix)));
-    format!("access to {what} by anonymous auth by * break")
-}
-
-/// Returns whether a directive requires authentication regardless of the access rules.
-pub fn requires_bind(directive: &Directive) -> bool {
-    let is_asked = |word: &String| ["authc", "strong", "sasl"].iter().any(|name| name.eq_ignore_ascii_case(word));
-    matches!(&*directive.key(), "require" | "requires") && directive.words.iter().any(is_asked)
-}
-
 /// Returns whether a rule has a DN pattern, which may match entries outside its own database.
 pub fn has_dn_pattern(rule: &Directive) -> bool {
     target(rule).iter().any(|word| word.to_ascii_lowercase().starts_with("dn.regex="))
@@ -81,11 +69,11 @@ fn target(rule: &Directive) -> &[String] {
 
 /// Formats a rule.
 pub fn line(rule: &Directive) -> String {
-    format_rule(rule, target(rule).iter().map(|word| written(word)))
+    format_rule(rule, target(rule).iter().map(|word| rule_word(word)))
 }
 
 fn format_rule(rule: &Directive, what: impl Iterator<Item = String>) -> String {
-    let clauses = rule.words.iter().skip(1 + target(rule).len()).map(|word| written(word));
+    let clauses = rule.words.iter().skip(1 + target(rule).len()).map(|word| rule_word(word));
     what.chain(clauses).fold("access to".to_owned(), |line, word| line + " " + &word)
 }
 
@@ -114,6 +102,15 @@ pub fn narrowed(rule: &Directive, context: &Context, schema: &Schema) -> Option<
     };
     let others = target(rule).iter().filter(|word| *word != "*" && !is_dn(word)).map(|word| written(word));
     Some(format_rule(rule, std::iter::once(format!("dn.{style}={}", quoted(&context.name))).chain(others)))
+}
+
+/// Formats a word of a rule. slapd ignores the spaces after each comma in a DN pattern.
+fn rule_word(word: &str) -> String {
+    let key = word.split_once('=').map(|(key, _)| key.to_ascii_lowercase()).unwrap_or_default();
+    if !key.trim_start_matches("real").starts_with("dn.regex") {
+        return written(word);
+    }
+    written(&word.split(',').map(|part| part.trim_start_matches(' ')).collect::<Vec<_>>().join(","))
 }
 
 /// Formats a word in slapd.conf syntax. The value after the first `=` is quoted if it is a DN or

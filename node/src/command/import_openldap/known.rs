@@ -21,6 +21,13 @@ pub fn difference(directive: &Directive) -> Option<String> {
         "lastmod" if directive.is_off() => {
             "Bindery always records who changed an entry and when; access rules can hide these attributes".to_owned()
         }
+        "localssf" if value != "71" => {
+            "a Unix socket always has the strength 71: check the rules that test ssf".to_owned()
+        }
+        "saslsecprops" if value.split(',').any(|own| own.starts_with("minssf=") && own != "minssf=0") => {
+            "SASL logins need no minimum strength: to require TLS, append \"?require_tls\" to the ldap.listen URL"
+                .to_owned()
+        }
         _ if value == "0" => return None,
         "idletimeout" => format!(
             "this is not configurable: idle connections are closed after {} minutes, or {} hours after a bind",

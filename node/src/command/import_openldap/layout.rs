@@ -13,14 +13,27 @@ use super::schema;
 
 /// The backends that store their own entries.
 const STORAGE_BACKENDS: [&str; 6] = ["mdb", "hdb", "bdb", "ldbm", "wt", "ldif"];
-/// The translated directives that apply to the whole server, in whatever section they stand.
-const GLOBAL_KEYS: [&str; 7] = [
+/// The directives that matter here and apply to the whole server, in whatever section they stand.
+const GLOBAL_KEYS: &[&str] = &[
     "passwordhash",
     "authzregexp",
     "saslregexp",
     "authzpolicy",
     "saslauthzpolicy",
     "attributeoptions",
+    "allow",
+    "disallow",
+    "idletimeout",
+    "writetimeout",
+    "localssf",
+    "saslsecprops",
+    "tlscacertificatefile",
+    "tlscacertificatepath",
+    "tlscertificatefile",
+    "tlscertificatekeyfile",
+    "tlscrlcheck",
+    "tlscrlfile",
+    "tlsprotocolmin",
     "tlsverifyclient",
 ];
 

@@ -51,8 +51,7 @@ impl Limits {
         let plain = if directive.key() == "timelimit" { "time" } else { "size" };
         let entries = largest(words, "size", plain)?;
         let seconds = largest(words, "time", plain)?;
-        // Bindery limits neither the page size nor the number of search candidates.
-        let kept = words.iter().filter(|word| !word.starts_with("size.pr=") && !word.starts_with("size.unchecked="));
+        let kept = words.iter().filter(|word| unsupported_value(word).is_none());
         let kept: Vec<String> =
             kept.map(|word| if word.contains('=') { word.clone() } else { format!("{plain}={word}") }).collect();
         let who = selector.as_deref().unwrap_or("*");
@@ -87,7 +86,7 @@ impl Limits {
         let (mut text, everybody) = (Vec::new(), ("*".to_owned(), Vec::new()));
         for database in own {
             for suffix in &database.suffixes {
-                for (selector, words) in database.rules.iter().chain(&global.rules).chain([&everybody]) {
+                for (selector, words) in database.rules.iter().chain([&everybody]) {
                     text.push(format!("limits {selector} {}", written(&format!("base={suffix}"))));
                     // A later word overrides an earlier one.
                     text.extend(global.defaults.iter().chain(&database.defaults).chain(words).cloned());
@@ -95,6 +94,12 @@ impl Limits {
             }
         }
         Some(text.join(" ")).filter(|text| !text.is_empty())
+    }
+
+    /// Returns whether a directive restricts something that Bindery does not.
+    pub fn loses_a_limit(directive: &Directive) -> bool {
+        let mut values = directive.words.iter().filter_map(|word| unsupported_value(word));
+        values.any(|value| !["unlimited", "none", "-1", "noEstimate"].iter().any(|own| own.eq_ignore_ascii_case(value)))
     }
 
     /// Returns whether a directive only restates slapd's default.
@@ -130,6 +135,11 @@ impl Limits {
         });
         found.collect()
     }
+}
+
+/// Returns the value of a limit on the page size or on the number of search candidates.
+fn unsupported_value(word: &str) -> Option<&str> {
+    word.strip_prefix("size.pr=").or_else(|| word.strip_prefix("size.unchecked="))
 }
 
 /// Returns the largest `kind` limit that a client can get, which is the hard limit if there is

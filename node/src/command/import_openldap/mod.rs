@@ -7,6 +7,7 @@
 //! applies the plan.
 
 mod access;
+mod authentication;
 mod cn_config;
 mod directives;
 mod groups;

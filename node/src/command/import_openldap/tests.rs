@@ -317,6 +317,53 @@ fn require_authc_is_enforced_even_if_slapd_had_no_rules() {
     assert!(plan.access.contains("attrs=userPassword") && plan.access.ends_with("access to * by users read\n"));
 }
 
+#[test]
+fn spaces_after_the_commas_of_a_dn_pattern_are_dropped() {
+    let rule = r#"access to dn.regex="^cn=[^, ]+,  o=a b$" by dn.regex="cn=x, o=a" none by * read"#;
+    let plan = read(&format!("database mdb\nsuffix o=a\n{rule}\n"));
+    let expected = r#"access to dn.regex="^cn=[^,]+,o=a b$" by dn.regex="cn=x,o=a" none by * read"#;
+    assert_eq!(plan.access.lines().nth(1), Some(expected));
+}
+
+#[test]
+fn directives_that_lose_their_effect_need_review() {
+    for (section, line, outcome) in [
+        ("", "limits anonymous size.unchecked=disabled", Outcome::Open),
+        ("", "sizelimit size.soft=9 size.pr=5", Outcome::Open),
+        ("", "limits users size=9 size.unchecked=unlimited", Outcome::Taken),
+        ("", "unique_uri ldap:///?mail?children", Outcome::Open),
+        ("database monitor", "localSSF 256", Outcome::Open),
+        ("database monitor", "localSSF 71", Outcome::Needless),
+        ("database monitor", "sasl-secprops noplain,minssf=56", Outcome::Open),
+        ("database monitor", "sasl-secprops noplain,noanonymous", Outcome::Needless),
+        ("database monitor", "TLSCACertificateFile ca.pem", Outcome::Open),
+        ("database monitor", "idletimeout 60", Outcome::Open),
+    ] {
+        let plan = read(&format!("database mdb\nsuffix o=a\n{section}\n{line}\n"));
+        assert_eq!(said(&plan, &directive(line).name)[0].0, outcome, "{line}");
+        assert!(!plan.settings.contains("unique"), "{}", plan.settings);
+    }
+}
+
+#[test]
+fn limits_of_the_frontend_have_no_effect() {
+    let plan = read("sizelimit 5\ndatabase frontend\nlimits users size=unlimited\ndatabase mdb\nsuffix o=a\n");
+    assert!(plan.settings.contains("set limits.bound.entries 5\n"), "{}", plan.settings);
+    assert_eq!(said(&plan, "limits")[0].0, Outcome::Needless);
+}
+
+#[test]
+fn own_definitions_among_those_of_slapd_may_use_macros() {
+    let plan = read(
+        "dn: cn=schema,cn=config\n\
+         olcObjectIdentifier: OLcfg 1.3.6.1.4.1.4203.1.12.2\nolcObjectIdentifier: OLcfgAt OLcfg:3\n\
+         olcObjectIdentifier: Our 1.3.6.1.4.1.99999\nolcObjectIdentifier: OurAt our:1\n\
+         olcAttributeTypes: ( OLcfgAt:78 NAME 'olcConfigFile' SUP name )\n\
+         olcAttributeTypes: ( OurAt:2 NAME 'badge' SUP name )\n",
+    );
+    assert_eq!(plan.schema, "attributetype ( 1.3.6.1.4.1.99999.1.2 NAME 'badge' SUP name )\n");
+}
+
 /// Each schema file of 389 Directory Server holds a single entry.
 #[test]
 fn only_missing_definitions_are_imported_from_a_389_schema() {

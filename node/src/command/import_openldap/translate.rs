@@ -4,7 +4,7 @@ use bindery_ctl::output::shell_word;
 use bindery_directory::access::{self as rules, AccessRules, Preset};
 use bindery_directory::index::IndexTypes;
 use bindery_directory::index::keys;
-use bindery_directory::{ACCESS_RULES, AUTHZ_REGEXP, KnownSetting, LIMIT_RULES, Virtuals};
+use bindery_directory::{ACCESS_RULES, AUTHZ_REGEXP, KnownSetting, LIMIT_RULES, Virtuals, check_unique};
 use bindery_model::schema::{AttrId, Schema};
 
 use super::directives::Directive;
@@ -13,7 +13,7 @@ use super::layout::{self, Context, Layout};
 use super::limits::Limits;
 use super::report::Outcome::{self, Needless, Open, Taken};
 use super::report::{Note, Notes};
-use super::{access, known, schema, unique};
+use super::{access, authentication, known, schema, unique};
 use crate::admin::rule_needs::RuleNeeds;
 
 /// The result of the translation.
@@ -145,10 +145,17 @@ impl<'a> Translation<'a> {
                 }
                 _ if groups::handles(directive) => continue,
                 key if key.starts_with("unique") => continue,
+                "limits" if suffix.is_none() => (Needless, "slapd ignores it outside a database".to_owned()),
                 "sizelimit" | "timelimit" | "limits" => match limits.take(directive, self.schema) {
                     Ok(()) if Limits::is_default(directive) => {
                         (Needless, "slapd's own default; Bindery's are in \"bindery config show\"".to_owned())
                     }
+                    Ok(()) if Limits::loses_a_limit(directive) => (
+                        Open,
+                        "imported without size.pr and size.unchecked: Bindery limits neither pages nor candidates. \
+                         To forbid searches, use an access rule"
+                            .to_owned(),
+                    ),
                     Ok(()) => (Taken, "search limits".to_owned()),
                     Err(why) => (Open, why),
                 },
@@ -176,7 +183,7 @@ impl<'a> Translation<'a> {
                 "rootpw" => {
                     (Open, "the administrator's password is not copied: run \"bindery passwd --admin\"".to_owned())
                 }
-                _ if access::requires_bind(directive) => {
+                _ if authentication::is_required_by(directive) => {
                     (Taken, "clients must bind with a password before they can read anything".to_owned())
                 }
                 "ppolicydefault" => self.password_policy(directive.first()),
@@ -265,6 +272,7 @@ impl<'a> Translation<'a> {
             ids.push(attribute.id);
         }
         let all = format!("{} {}", self.unique, domain.uris.join(" "));
+        check_unique(&all, self.schema).map_err(|error| error.to_string())?;
         self.set("unique", all.trim())?;
         self.unique = all;
         // The uniqueness check needs an equality index.
@@ -351,10 +359,13 @@ impl<'a> Translation<'a> {
             self.note_access_rules(&database.directives, if are_alike { &[] } else { &database.contexts }, groups);
         }
         let mut rules = access::rules(&contexts, &access::among(&layout.global), self.schema);
-        let asks = |directives: &[&Directive]| directives.iter().any(|directive| access::requires_bind(directive));
+        let asks =
+            |directives: &[&Directive]| directives.iter().any(|directive| authentication::is_required_by(directive));
         let closed = layout.databases.iter().filter(|database| asks(&database.directives));
-        let closed = closed.flat_map(|database| &database.contexts).map(|context| access::closed(Some(&context.name)));
-        let closed: Vec<String> = if asks(&layout.global) { vec![access::closed(None)] } else { closed.collect() };
+        let closed =
+            closed.flat_map(|database| &database.contexts).map(|context| authentication::closed(Some(&context.name)));
+        let closed: Vec<String> =
+            if asks(&layout.global) { vec![authentication::closed(None)] } else { closed.collect() };
         if let (true, Some(first)) = (rules.is_empty(), layout.databases.first()) {
             let instead = match closed.is_empty() {
                 true => {
@@ -369,7 +380,10 @@ impl<'a> Translation<'a> {
             // The cluster's current rules may admit anonymous clients, so they cannot stay.
             rules.extend(Preset::default().rules().iter().map(ToString::to_string));
         }
-        rules.splice(0..0, closed);
+        if !closed.is_empty() {
+            let logins = authentication::login_rules(&rules, self.schema);
+            rules.splice(0..0, logins.into_iter().chain(closed));
+        }
         lines("# Read by \"bindery access set\". The first rule that names an entry decides.", &rules)
     }
 
