@@ -242,10 +242,19 @@ fn schema_changes_cannot_invalidate_existing_entries() {
     // administrator's DN.
     let members = "cn=members,dc=example,dc=com";
     node.add(members, &[("objectClass", &["groupOfNames"]), ("member", &["tree=oak,o=wood"])]).unwrap();
+    // A name that stands for an OID needs its definition too, but the OID itself does not.
+    let service = "cn=service,dc=example,dc=com";
+    let context = "supportedApplicationContext";
+    let entity = ("objectClass", &["applicationEntity"][..]);
+    node.add(service, &[entity, ("presentationAddress", &["x"]), (context, &["TreeLover"])]).unwrap();
+    assert!(drop(&node, ObjectClass, "treeLover").unwrap_err().diagnostic.contains(service));
+    node.modify(service, &[(ChangeKind::Replace, context, &["1.3.6.1.4.1.99999.2", "timber"])]).unwrap();
     let last = drop(&node, ObjectClass, "treeLover").unwrap();
     node.run(last).unwrap();
-    assert!(drop(&node, AttributeType, "tree").unwrap_err().diagnostic.contains(members));
-    node.delete(members).unwrap();
+    for user in [members, service] {
+        assert!(drop(&node, AttributeType, "tree").unwrap_err().diagnostic.contains(user));
+        node.delete(user).unwrap();
+    }
     let unused = drop(&node, AttributeType, "tree").unwrap();
     for change in [
         Operation::SuffixAdd(Suffix { dn: "tree=oak".into() }),

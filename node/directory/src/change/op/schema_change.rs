@@ -21,8 +21,9 @@ use crate::tree::out_of_line;
 use crate::tree::records::Records;
 use crate::tree::tables::{self, ID2ENTRY};
 use crate::tree::well_known::EXTENSIBLE_OBJECT;
-use bindery_model::dn::Dn;
+use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry_codec::StoredEntry;
+use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttributeType, DefinitionKind, ObjectClass, Schema};
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ pub fn prepare_replace(view: &ReadView, identity: &Identity, text: String) -> Re
     Ok(Command::new(identity, Operation::SchemaReplace(SchemaAdd { text })))
 }
 
-/// Builds the command that drops a definition. For an attribute type, scans the whole directory.
+/// Builds the command that drops a definition. Scans the whole directory.
 ///
 /// # Errors
 /// Fails if access is denied, or if the definition is unknown, built in or possibly in use.
@@ -61,9 +62,7 @@ pub fn prepare_drop(
         return refuse(format!("{name} belongs to the server; only your own definitions can be dropped"));
     }
     dropped(view.store(), view.schema(), view.indexes(), kind, name, |what, advice| format!("{what}; {advice}"))?;
-    if let (DefinitionKind::AttributeType, Some(attribute)) = (kind, view.schema().attribute(name)) {
-        refuse_named(view, attribute)?;
-    }
+    refuse_named(view, kind, name)?;
     let kind = match kind {
         DefinitionKind::AttributeType => ATTRIBUTE_TYPE,
         DefinitionKind::ObjectClass => OBJECT_CLASS,
@@ -71,24 +70,37 @@ pub fn prepare_drop(
     Ok(Command::new(identity, Operation::SchemaDrop(SchemaDrop { kind, name: name.to_owned() })))
 }
 
-/// Refuses the drop if a DN value uses `attribute`, since that value could no longer be
-/// normalised.
+/// Refuses the drop if a value uses a name of the definition, in a DN or instead of an
+/// OID. That value could no longer be normalised.
 ///
 /// The scan misses concurrent writes. Repeating it in apply would stall every node.
-fn refuse_named(view: &ReadView, attribute: &AttributeType) -> Result<(), OpError> {
-    let inconsistent = |id: u64, what: String| DirectoryError::inconsistent(format!("entry {id}: {what}"));
-    let is_name = |id| view.schema().attribute_by_id(id).is_some_and(|own| own.syntax.is_dn_valued());
-    let is_it = |name: &str| view.schema().attribute_id(name.as_bytes()) == Some(attribute.id);
-    let names = |value: &[u8]| {
-        Dn::parse(value).is_ok_and(|dn| dn.rdns().iter().flat_map(|rdn| rdn.avas()).any(|ava| is_it(ava.attribute())))
+fn refuse_named(view: &ReadView, kind: DefinitionKind, name: &str) -> Result<(), OpError> {
+    let schema = view.schema();
+    let attribute = schema.attribute_id(name.as_bytes()).filter(|_| kind == DefinitionKind::AttributeType);
+    let class = schema.object_class_id(name.as_bytes()).filter(|_| kind == DefinitionKind::ObjectClass);
+    let is_attribute = |name: &[u8]| attribute.is_some() && schema.attribute_id(name) == attribute;
+    let in_dn = |value: &[u8]| {
+        let uses = |dn: Dn| dn.rdns().iter().flat_map(Rdn::avas).any(|ava| is_attribute(ava.attribute().as_bytes()));
+        attribute.is_some() && Dn::parse(value).is_ok_and(uses)
     };
+    let as_oid = |value: &[u8]| {
+        let value = value.trim_ascii();
+        value.first().is_some_and(u8::is_ascii_alphabetic)
+            && schema.object_class_id(value).map_or_else(|| is_attribute(value), |own| Some(own) == class)
+    };
+    let inconsistent = |id: u64, what: String| DirectoryError::inconsistent(format!("entry {id}: {what}"));
     let find = || -> Result<Option<u64>, DirectoryError> {
         let mut cursor = view.store().cursor(ID2ENTRY);
         let mut found = cursor.seek_first()?;
         while found {
             let id = tables::parse_u64(cursor.key()).unwrap_or_default();
             let entry = StoredEntry::parse(cursor.value()).map_err(|error| inconsistent(id, error.to_string()))?;
-            for own in entry.attributes().filter(|own| is_name(own.id())) {
+            for own in entry.attributes() {
+                let names: &dyn Fn(&[u8]) -> bool = match schema.attribute_by_id(own.id()) {
+                    Some(known) if known.syntax.is_dn_valued() => &in_dn,
+                    Some(known) if known.equality == Some(MatchingRule::ObjectIdentifierMatch) => &as_oid,
+                    _ => continue,
+                };
                 let named = own.values().any(names)
                     || own.out_of_line().is_some() && out_of_line::any_of(view.store(), id, &own, names)?;
                 if named {
@@ -103,7 +115,7 @@ fn refuse_named(view: &ReadView, attribute: &AttributeType) -> Result<(), OpErro
         None => Ok(()),
         Some(id) => {
             let dn = view.dn_of(id)?.unwrap_or_default();
-            refuse(format!("a value of {dn} is a name with {}; change or delete that value first", attribute.name()))
+            refuse(format!("a value of {dn} uses the name {name}; change or delete that value first"))
         }
     }
 }
