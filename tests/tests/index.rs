@@ -119,3 +119,18 @@ fn an_index_build_resumes_under_the_next_leader() {
     }
     check(&mut cluster);
 }
+
+#[test]
+fn the_loss_of_the_index_on_classes_is_reported() {
+    let cluster = ProcessCluster::start(bindery_tests::support::single());
+    let node = &cluster.nodes[0];
+    let missed = "searches miss aliases";
+    let said = |arguments: &[&str]| {
+        let output = node.admin(arguments);
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains(missed)
+    };
+    assert!(!said(&["healthcheck"]));
+    node.admin_ok(&["config", "set", "groups.member_of", "off"]);
+    assert!(said(&["index", "drop", "objectClass"]));
+    assert!(said(&["healthcheck"]));
+}

@@ -101,10 +101,17 @@ pub(crate) async fn run(args: IndexArgs) -> Result<(), CtlError> {
         IndexAction::Drop { attribute, types } => {
             let kinds = types.map(|types| index_lines::kinds(&types)).transpose();
             let kinds = kinds.map_err(|error| CtlError::Usage(error.to_string()))?.unwrap_or_default();
+            let is_of_classes = attribute.eq_ignore_ascii_case("objectClass");
             let ask = DropIndexesRequest { attribute, kinds: kinds.into_iter().map(i32::from).collect() };
             let mut connection = args.connect.connect().await?;
             let reply = connection.change(ask, Client::drop_indexes).await?;
             let dropped = reply.dropped;
+            if is_of_classes {
+                output::note(
+                    "warning: until objectClass has a complete equality index again, searches miss aliases, \
+                     referrals and collective attributes",
+                );
+            }
             if reply.rebuilt {
                 output::note(
                     "warning: the leader will build the equality index again, because groups.member_of, \

@@ -1,5 +1,6 @@
 //! Checks the entries and the settings.
 
+use bindery_directory::index::IndexTypes;
 use bindery_directory::{DirectoryError, ReadView};
 use bindery_proto::admin::{HealthFinding, HealthLevel};
 
@@ -20,8 +21,16 @@ pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> 
     };
     let checks =
         [of_passwords(view, passes_through), of_password_policy(view), of_access(view), groups::of_definitions(view)];
-    let checks = checks.into_iter().chain(of_uuids(view).transpose());
+    let checks = checks.into_iter().chain(of_uuids(view).transpose()).chain(of_class_index(view).map(Ok));
     checks.map(|found| found.unwrap_or_else(unreadable)).chain(Memberships::of(view).warnings()).collect()
+}
+
+fn of_class_index(view: &ReadView) -> Option<HealthFinding> {
+    let index = view.indexes().find(view.schema().object_class_attribute()?);
+    let is_missing = index.is_none_or(|index| !index.maintained().has(IndexTypes::EQUALITY));
+    let what = "objectClass has no equality index, so searches miss aliases, referrals and collective attributes";
+    let remedy = "run \"bindery index add objectClass eq\"";
+    is_missing.then(|| finding("class index", "", HealthLevel::Warning, what.to_owned(), remedy))
 }
 
 /// Warns about entries that share an `entryUUID`, as copied records in an LDIF file do.
