@@ -223,6 +223,31 @@ fn a_subtree_is_followed_through_the_renames_of_its_ancestors() {
 }
 
 #[test]
+fn entries_of_a_bulk_load_are_followed_without_a_record_of_their_own() {
+    let cluster = ProcessCluster::start(bindery_tests::support::single());
+    let (node, kim) = (&cluster.nodes[0], format!("uid=kim,{PEOPLE}"));
+    let watch = Watch::start(&[node], &[&kim]);
+    let ldif = format!(
+        "dn: {SUFFIX}\nobjectClass: domain\n\ndn: {PEOPLE}\nobjectClass: organizationalUnit\n\n\
+         dn: {kim}\nobjectClass: account\n\ndn: uid=lee,{PEOPLE}\nobjectClass: account\n"
+    );
+    node.admin_ok(&["load", &file(node, "people.ldif", &ldif)]);
+    assert_eq!(text(&watch.take(1)[0], "kind"), "bulk-load");
+
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.modify_dn(PEOPLE, "ou=staff", true, None).unwrap().ok();
+    client.modify_dn(&format!("ou=staff,{SUFFIX}"), "ou=crew", true, None).unwrap().ok();
+    // A watch that resumes on another node finds its entries in the same way as this one.
+    let resumed = Watch::start(&[node], &[&kim]);
+    let moved = |uid: &str| format!("uid={uid},ou=crew,{SUFFIX}");
+    client.add_person(&format!("ou=crew,{SUFFIX}"), "new").unwrap().ok();
+    client.delete(&moved("kim")).unwrap().ok();
+    assert_eq!(text(&resumed.take(1)[0], "dn"), moved("kim"));
+    let of = |uid: &str| kinds(node, &[&format!("uid={uid},{PEOPLE}")]);
+    assert_eq!(["kim", "lee", "new"].map(of), ["delete", "", ""]);
+}
+
+#[test]
 fn dropping_a_required_index_names_the_settings() {
     let (cluster, _) = start(1);
     for (attribute, is_required) in [("member", true), ("title", false)] {

@@ -50,6 +50,17 @@ impl ReadView {
         }
     }
 
+    /// Returns the id of the entry `name`, regardless of access rules.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn id_of(&self, name: &NormDn) -> Result<Option<u64>, DirectoryError> {
+        Ok(match dit::resolve(&self.store, self.config.settings.naming_contexts(), name)? {
+            Resolved::Found { id } => Some(id),
+            Resolved::Root | Resolved::Missing { .. } => None,
+        })
+    }
+
     /// Returns the id of the entry `name` and the rights of `asker` on it. A hidden entry is
     /// reported as missing.
     pub(crate) fn known<'a>(&self, name: &str, asker: &Asker<'a, Published>) -> Result<(u64, Granted<'a>), OpError> {

@@ -109,7 +109,9 @@ impl Scan {
     }
 
     /// Without `after`, the watch begins with the oldest change.
-    pub fn watch(selector: Selector, after: Option<Position>, head: Mark) -> Scan {
+    pub fn watch(mut selector: Selector, after: Option<Position>, head: Mark) -> Scan {
+        // A load has no records for its entries, so the caller must read them again.
+        selector.includes_loads = true;
         let scan = Scan::list(selector, after.unwrap_or_default(), head, HistoryLdif::Unspecified);
         Scan { is_watch: true, has_begun: after.is_some(), ..scan }
     }
@@ -139,7 +141,7 @@ impl Scan {
             Some((position, record)) => {
                 let before = std::mem::replace(&mut self.ahead, position);
                 if self.pass == Pass::Entries {
-                    self.selector.discover(&record)?;
+                    self.selector.discover_moved(&record)?;
                 } else {
                     self.selector.note_first_name(view, before, &record)?;
                 }

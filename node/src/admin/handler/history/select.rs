@@ -3,15 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bindery_directory::ReadView;
 use bindery_directory::history::{Cause, ChangeRecord, Mark, Position, RecordKind};
-use bindery_directory::{Identity, OpErrorKind, ReadView};
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::schema::Schema;
 use bindery_proto::admin::HistoryRequest;
 use tonic::Status;
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::admin::convert;
 
 /// The entries that one call follows under other names. With `subtree`, every record is compared
 /// with each of them.
@@ -21,6 +19,14 @@ const RENAMES_MAX: usize = 400_000;
 
 pub(super) fn normalize(dn: impl AsRef<[u8]>, schema: &Schema) -> Option<NormDn> {
     Dn::parse(dn).and_then(|dn| dn.normalize(schema)).ok()
+}
+
+fn require_few(entries: usize) -> Result<(), Status> {
+    if entries > FOLLOWED_MAX {
+        let what = format!("more than {FOLLOWED_MAX} entries have had this DN; use --subtree with its parent");
+        return Err(Status::resource_exhausted(what));
+    }
+    Ok(())
 }
 
 fn hash(name: &NormDn) -> u64 {
@@ -64,8 +70,8 @@ fn names(record: &ChangeRecord, schema: &Schema) -> [Option<NormDn>; 2] {
 /// The conditions of one call.
 pub struct Selector {
     schema: Arc<Schema>,
-    /// The requested DN, as given and normalised.
-    name: Option<(String, NormDn)>,
+    /// The requested DN.
+    name: Option<NormDn>,
     subtree: bool,
     by: Option<NormDn>,
     logins: bool,
@@ -74,6 +80,10 @@ pub struct Selector {
     index: Option<u64>,
     /// The entries that have or had the requested DN, each with its name at the scan's position.
     followed: BTreeMap<u64, Option<NormDn>>,
+    /// Where renames of ancestors have moved the requested DN, until a record shows who is there.
+    moved: Vec<NormDn>,
+    /// Whether a bulk load counts as a change of every entry.
+    pub includes_loads: bool,
     /// Needed only until the first names are known.
     renames: Renames,
 }
@@ -88,7 +98,7 @@ impl Selector {
         let name = parse(&filter.dn)?;
         Ok(Selector {
             schema: view.schema().clone(),
-            name: (!name.is_root()).then_some((filter.dn, name)),
+            name: (!name.is_root()).then_some(name),
             subtree: filter.subtree,
             by: filter.by.as_deref().map(parse).transpose()?,
             logins: filter.logins,
@@ -96,6 +106,8 @@ impl Selector {
             until_us: request.until_us.unwrap_or(u64::MAX),
             index: request.index,
             followed: BTreeMap::new(),
+            moved: Vec::new(),
+            includes_loads: false,
             renames: Renames::default(),
         })
     }
@@ -116,27 +128,43 @@ impl Selector {
 
     fn follow(&mut self, id: u64) -> Result<(), Status> {
         self.followed.entry(id).or_default();
-        if self.followed.len() > FOLLOWED_MAX {
-            let what = format!("more than {FOLLOWED_MAX} entries have had this DN; use --subtree with its parent");
-            return Err(Status::resource_exhausted(what));
+        require_few(self.followed.len())
+    }
+
+    /// Follows the entries that have the requested DN now, or had it before an ancestor moved.
+    pub fn follow_current(&mut self, view: &ReadView) -> Result<(), Status> {
+        for name in std::mem::take(&mut self.moved).into_iter().chain(self.name.clone()) {
+            let id = view.id_of(&name).map_err(|error| Status::internal(error.to_string()))?;
+            id.into_iter().try_for_each(|id| self.follow(id))?;
         }
         Ok(())
     }
 
-    /// Follows the entry that has the requested DN now.
-    pub fn follow_current(&mut self, view: &ReadView) -> Result<(), Status> {
-        match self.name.as_ref().map(|(dn, _)| view.locate(dn, &Identity::Admin)) {
-            Some(Ok(id)) => self.follow(id),
-            Some(Err(error)) if error.kind == OpErrorKind::Internal => Err(convert::of_refusal(error)),
-            _ => Ok(()),
+    /// Like [`Selector::discover`], but also finds an entry without a record under the requested
+    /// DN, which it lost to the rename of an ancestor.
+    pub fn discover_moved(&mut self, record: &ChangeRecord) -> Result<(), Status> {
+        let [old, new] = self.discover(record)?;
+        let before = old.as_ref().or(new.as_ref()).filter(|_| record.kind() != RecordKind::Add);
+        if before.is_some_and(|name| self.moved.contains(name)) {
+            self.follow(record.entry_id)?;
         }
+        // Nothing has been below a name that an entry takes only now.
+        let taken =
+            new.as_ref().filter(|_| old != new && matches!(record.kind(), RecordKind::Add | RecordKind::Rename));
+        self.moved.retain(|name| before != Some(name) && !taken.is_some_and(|taken| name.is_under(taken)));
+        if let Some((old, new)) = old.zip(new).filter(|_| record.has_children) {
+            let wanted = self.name.iter().filter(|wanted| **wanted != old && wanted.is_under(&old));
+            self.moved.extend(wanted.filter(|wanted| !self.moved.contains(wanted)).cloned().collect::<Vec<_>>());
+            self.moved.iter_mut().for_each(|name| move_below(name, &old, &new));
+        }
+        require_few(self.moved.len())
     }
 
     /// Follows the entry of `record` if it has the requested DN before or after the change.
     /// Returns these two names.
-    pub fn discover(&mut self, record: &ChangeRecord) -> Result<[Option<NormDn>; 2], Status> {
+    fn discover(&mut self, record: &ChangeRecord) -> Result<[Option<NormDn>; 2], Status> {
         let names = names(record, &self.schema);
-        if self.name.as_ref().is_some_and(|(_, wanted)| names.iter().flatten().any(|name| name == wanted)) {
+        if self.name.as_ref().is_some_and(|wanted| names.iter().flatten().any(|name| name == wanted)) {
             self.follow(record.entry_id)?;
         }
         Ok(names)
@@ -184,7 +212,9 @@ impl Selector {
 
     /// Returns whether the caller wants `record`. It must see every record, in order.
     pub fn selects(&mut self, mark: Mark, record: &ChangeRecord) -> Result<bool, Status> {
-        Ok((self.name.is_none() || self.is_in_scope(record)?)
+        Ok((self.name.is_none()
+            || self.includes_loads && record.kind() == RecordKind::BulkLoad
+            || self.is_in_scope(record)?)
             && (self.logins || record.cause() != Cause::Login)
             && (self.since_us..self.until_us).contains(&mark.time_us)
             && self.index.is_none_or(|index| {
@@ -206,7 +236,7 @@ impl Selector {
             }
             return Ok(true);
         }
-        let mut bases = self.name.iter().map(|(_, name)| name).chain(self.followed.values().flatten());
+        let mut bases = self.name.iter().chain(self.followed.values().flatten());
         Ok(self.subtree && bases.any(|base| old.iter().chain(&new).any(|name| name.is_under(base))))
     }
 }
