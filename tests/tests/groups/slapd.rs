@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX, free_port, signal};
-use bindery_tests::support::{patience, wait_until};
+use bindery_tests::support::{file, patience, wait_until};
 use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::driver::Driver;
@@ -25,6 +25,7 @@ struct Slapd {
     folder: tempfile::TempDir,
     address: SocketAddr,
     child: Option<Child>,
+    has_loaded_csns: bool,
 }
 
 impl Slapd {
@@ -33,7 +34,8 @@ impl Slapd {
             eprintln!("SKIPPED: this test needs Debian's package slapd");
             return None;
         }
-        Some(Slapd { folder: tempfile::tempdir().unwrap(), address: ([127, 0, 0, 1], free_port()).into(), child: None })
+        let (folder, address) = (tempfile::tempdir().unwrap(), ([127, 0, 0, 1], free_port()).into());
+        Some(Slapd { folder, address, child: None, has_loaded_csns: false })
     }
 
     fn start(&mut self, provider: &Node, mode: &str) {
@@ -92,7 +94,10 @@ impl Slapd {
             );
             std::thread::sleep(Duration::from_millis(100));
         }
-        let all = search(SUFFIX, "(objectClass=*)").attributes(&["*", "entryUUID", "entryCSN", "modifyTimestamp"]);
+        let mut attributes = vec!["*", "entryUUID", "modifyTimestamp"];
+        // A present phase gives unchanged entries a newer CSN, and so does a load of old entries.
+        attributes.extend((self.full_transfers() == 1 && !self.has_loaded_csns).then_some("entryCSN"));
+        let all = search(SUFFIX, "(objectClass=*)").attributes(&attributes);
         let [mut ours, theirs] = clients.map(|mut client| entries_of(&client.search(&all).unwrap().ok().entries));
         // A replica gets no computed members.
         ours.values_mut().filter(|own| own.contains_key("memberURL")).for_each(|own| drop(own.remove("member")));
@@ -185,6 +190,42 @@ fn slapd_learns_of_deletions_from_a_present_phase_after_the_history_was_trimmed(
         slapd.assert_equals(&driver.cluster.nodes[0]);
         assert_eq!(slapd.full_transfers(), 2, "{mode}");
     }
+}
+
+#[test]
+fn slapd_follows_entries_that_were_loaded_with_the_csns_of_another_server() {
+    let Some(mut slapd) = Slapd::new() else { return };
+    slapd.has_loaded_csns = true;
+    let mut driver = Driver::start(1, 20, 2);
+    let load = |node: &Node, place: &str| {
+        let csns = [
+            "20240101000000.000000Z#000000#000",
+            "20240101000000.000000Z#000000#001",
+            "20990101000000.000000Z#000000#000",
+        ];
+        let person =
+            |(n, csn)| format!("dn: uid=old{n},{SUFFIX}\nobjectClass: account\nl: {place}\nentryCSN: {csn}#000000\n\n");
+        let ldif: String = csns.into_iter().cycle().take(6).enumerate().map(person).collect();
+        node.admin_ok(&["load", "--existing", "replace", &file(node, "old.ldif", ldif)]);
+    };
+    let node = &driver.cluster.nodes[0];
+    slapd.start(node, PERSIST);
+    slapd.assert_equals(node);
+    for place in ["first", "second"] {
+        load(node, place);
+        slapd.assert_equals(node);
+    }
+    // The replica learns of these changes only from a present phase.
+    slapd.stop();
+    set(node, "history.mib", "1");
+    load(node, "third");
+    (0..3).for_each(|n| drop(admin(node).delete(&format!("uid=old{n},{SUFFIX}")).unwrap().ok()));
+    for n in 10..70 {
+        driver.change(&Change::Modify(SUFFIX.into(), Replace, "description", n.to_string().repeat(7000)));
+    }
+    slapd.start(&driver.cluster.nodes[0], PERSIST);
+    slapd.assert_equals(&driver.cluster.nodes[0]);
+    assert_eq!(slapd.full_transfers(), 2);
 }
 
 /// After moves, a parent can be younger than its children.

@@ -37,6 +37,11 @@ impl Mark {
         format!("{}#{low:06x}#000#{high:06x}", stamp::generalized_time_exact(self.time_us))
     }
 
+    /// Returns whether this log entry has created `csn`. A load keeps the one of its file.
+    pub(crate) fn has_stamped(self, csn: &[u8]) -> bool {
+        self.to_csn().rsplit_once('#').is_some_and(|(start, _)| csn.starts_with(start.as_bytes()))
+    }
+
     /// Parses the result of [`Mark::to_csn`].
     pub fn from_csn(csn: &str) -> Option<Mark> {
         let (time, rest) = csn.split_once('#')?;
@@ -48,6 +53,13 @@ impl Mark {
 }
 
 impl Position {
+    /// Returns an `entryCSN` that sorts after those of earlier records, and before the cookie.
+    pub fn to_entry_csn(self) -> String {
+        let Mark { index, time_us } = self.mark;
+        let ordinal = u64::from(self.ordinal).min(AFTER_ENTRIES - 1);
+        format!("{}#{:06x}#000#{ordinal:06x}", stamp::generalized_time_exact(time_us), index % (1 << FIELD_BITS))
+    }
+
     pub(super) fn key(self) -> Vec<u8> {
         [&self.mark.index.to_be_bytes()[..], &self.mark.time_us.to_be_bytes(), &self.ordinal.to_be_bytes()].concat()
     }
@@ -73,6 +85,9 @@ mod tests {
             let entry = stamp::entry_csn(mark.time_us, LogPosition { term: 1, leader: 1, index }, 999);
             assert!(entry < mark.to_csn());
             assert_eq!(Mark::from_csn(&entry), None);
+            assert_eq!(Position { mark, ordinal: 999 }.to_entry_csn(), entry);
+            assert!(mark.end().to_entry_csn() < mark.to_csn());
+            assert!(mark.has_stamped(entry.as_bytes()) && !Mark { index: 2, ..mark }.has_stamped(entry.as_bytes()));
         }
     }
 }

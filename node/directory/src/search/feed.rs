@@ -12,7 +12,7 @@ use super::request::{Matcher, SearchRequest};
 use super::selection::Selection;
 use crate::access::{Dependence, Identity, Rights, Subject, no_access};
 use crate::error::{DirectoryError, OpError};
-use crate::history::{ChangeRecord, RecordKind};
+use crate::history::{ChangeRecord, Mark, RecordKind};
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::name::Name;
@@ -165,11 +165,11 @@ impl Feed<'_> {
         }
     }
 
-    /// Returns what the client must be told about `record`.
+    /// Returns what the client must be told about `record`, which the log entry `mark` has made.
     ///
     /// # Errors
     /// Fails if the store does, or if the filter is too costly.
-    pub fn update<'r>(&'r mut self, record: &'r ChangeRecord) -> Result<Update<'r>, OpError> {
+    pub fn update<'r>(&'r mut self, mark: Mark, record: &'r ChangeRecord) -> Result<Update<'r>, OpError> {
         let (kind, old_dn) = (record.kind(), record.old_dn.as_ref().unwrap_or(&record.dn));
         if matches!(kind, RecordKind::BulkLoad | RecordKind::Setting)
             || !self.has_usable_names(record)
@@ -185,10 +185,12 @@ impl Feed<'_> {
             if may_cross { self.standing(record, &image.undone(self.view.schema(), record)?, old_dn)? } else { now };
         if now != Standing::InResult {
             // After later changes, `before` is only a guess. A needless deletion does no harm.
-            let guesses_rights = may_cross && !is_current && self.rights_depend.on_values;
+            // Two loads can leave the same CSN, so only a fresh one proves that there were none.
+            let is_last = is_current && mark.has_stamped(&record.csn);
+            let guesses_rights = may_cross && !is_last && self.rights_depend.on_values;
             // The current rights decide whether a dynamic membership shows, even for `before`.
             let guesses_groups = self.presenter.tests_groups && self.rights_depend.on_values;
-            let guesses_match = may_cross && (!is_current || guesses_groups || kind == RecordKind::Rename);
+            let guesses_match = may_cross && (!is_last || guesses_groups || kind == RecordKind::Rename);
             let dn = if self.rights_depend_on_groups() { "" } else { old_dn };
             return Ok(match before {
                 Standing::OutOfScope => Update::None,

@@ -16,6 +16,7 @@ use bindery_wire::tag::ResponseTag;
 use super::notify::{self, Cookie};
 use super::parents_first::ParentsFirst;
 use super::query::{Query, Slice, Sliced, write_item};
+use super::replica_csn::CsnRange;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::Follow;
 use crate::ldap::respond::{self, Answer};
@@ -156,14 +157,22 @@ impl Follower {
     }
 
     fn send_content(&mut self, connection: &mut Connection, view: &ReadView, began: Instant) -> Result<Halt, Answer> {
-        let (message_id, is_sync, mut failure) = (self.query.message_id, self.query.for_replica, None);
-        let mut write = |output: &mut Vec<u8>, item: &SearchItem<'_>| match item {
-            SearchItem::Entry { id, dn, attributes, .. } if is_sync => match view.uuid_of(*id) {
+        let (message_id, mut failure) = (self.query.message_id, None);
+        let csns = match &self.protocol {
+            // The cookie of another server may be as new as any entry.
+            Protocol::Sync { cookie, .. } => {
+                let after = cookie.mark.or(cookie.has_csn.then_some(self.position.mark));
+                Some(CsnRange::new(after, self.position))
+            }
+            Protocol::Persistent(_) => None,
+        };
+        let mut write = |output: &mut Vec<u8>, item: &SearchItem<'_>| match (item, &csns) {
+            (SearchItem::Entry { id, dn, attributes, .. }, Some(csns)) => match view.uuid_of(*id) {
                 Ok(entry_uuid) => notify::sync_entry(
                     output,
                     message_id,
-                    dn,
-                    attributes,
+                    (dn, attributes),
+                    csns,
                     &SyncState { state: EntryState::Add, entry_uuid, cookie: None },
                 ),
                 Err(error) => failure = Some(error),
@@ -195,7 +204,7 @@ impl Follower {
                 if query.for_replica && *stage != Stage::Replay && feed.needs_refresh(&record)? {
                     return Ok(Halt::NeedsRefresh);
                 }
-                let update = if let Stage::Probe(_) = stage { Update::None } else { feed.update(&record)? };
+                let update = if let Stage::Probe(_) = stage { Update::None } else { feed.update(at.mark, &record)? };
                 match (&update, &mut *protocol) {
                     (Update::None, _) => {}
                     (Update::Large(bytes), _) => return Ok(Halt::Large(*bytes)),
@@ -204,6 +213,7 @@ impl Follower {
                         notify::entry_change(view, output, id, (&record, at.mark), &update, wanted)
                     }
                     (_, Protocol::Sync { cookie, .. }) => {
+                        let csns = CsnRange::new(cookie.mark, at);
                         // A cookie covers a whole log entry, so it comes with the last change.
                         let cookie = (at == at.mark.end()).then(|| cookie.advance(at.mark));
                         let subject = (&record, view.binary_uuid(&record.uuid));
@@ -214,7 +224,7 @@ impl Follower {
                             subject,
                             &update,
                             *stage == Stage::Replay,
-                            cookie.as_deref(),
+                            (cookie.as_deref(), &csns),
                         );
                         sent += 1;
                     }

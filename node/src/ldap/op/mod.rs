@@ -20,6 +20,7 @@ mod policy_notice;
 pub mod proxied;
 pub mod query;
 mod rehash;
+mod replica_csn;
 mod request;
 mod root_dse;
 mod sasl;

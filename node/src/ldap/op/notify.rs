@@ -9,6 +9,8 @@ use bindery_wire::control::sync::{EntryState, SyncInfo, SyncState};
 use bindery_wire::response::{self, IntermediateResponse};
 use bindery_wire::{entry, oid};
 
+use super::replica_csn::CsnRange;
+
 /// A cookie in OpenLDAP's form, `rid=001,csn=...`, which slapd takes apart and rebuilds.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Cookie {
@@ -16,27 +18,36 @@ pub struct Cookie {
     rid: u16,
     /// `None` if the client has no cookie, or one from another server.
     pub mark: Option<Mark>,
+    /// False at slapd's first start, when it sends only its id.
+    pub has_csn: bool,
 }
 
 impl Cookie {
     pub fn parse(cookie: &[u8]) -> Cookie {
         let text = String::from_utf8_lossy(cookie);
         let field = |name| text.split(',').find_map(|field| field.strip_prefix(name)).unwrap_or_default();
-        Cookie { rid: field("rid=").parse().unwrap_or(0), mark: field("csn=").split(';').find_map(Mark::from_csn) }
+        let (rid, csns) = (field("rid=").parse().unwrap_or(0), field("csn="));
+        Cookie { rid, mark: csns.split(';').find_map(Mark::from_csn), has_csn: !csns.is_empty() }
     }
 
     /// Moves the cookie to `mark` and returns its text.
     pub fn advance(&mut self, mark: Mark) -> Vec<u8> {
-        self.mark = Some(mark);
+        (self.mark, self.has_csn) = (Some(mark), true);
         format!("rid={:03},csn={}", self.rid, mark.to_csn()).into_bytes()
     }
 }
 
-pub fn sync_entry(output: &mut Vec<u8>, id: i32, dn: &str, attributes: &[u8], state: &SyncState<'_>) {
+pub fn sync_entry(
+    output: &mut Vec<u8>,
+    id: i32,
+    (dn, attributes): (&str, &[u8]),
+    csns: &CsnRange,
+    state: &SyncState<'_>,
+) {
     let mut value = Vec::new();
     state.write(&mut value);
     let control = Control::new(oid::control::SYNC_STATE).with_value(&value);
-    entry::write_search_entry(output, id, dn.as_bytes(), &[attributes], &[control]);
+    csns.fit(attributes, |pieces| entry::write_search_entry(output, id, dn.as_bytes(), pieces, &[control]));
 }
 
 pub fn sync_info(output: &mut Vec<u8>, id: i32, info: &SyncInfo<'_>) {
@@ -54,7 +65,7 @@ pub fn sync_update(
     (record, entry_uuid): (&ChangeRecord, [u8; 16]),
     update: &Update<'_>,
     is_refresh: bool,
-    cookie: Option<&[u8]>,
+    (cookie, csns): (Option<&[u8]>, &CsnRange),
 ) {
     let (state, dn, attributes) = match *update {
         Update::None | Update::Large(_) => return,
@@ -71,7 +82,7 @@ pub fn sync_update(
         }
         Update::Left { dn } => (EntryState::Delete, dn, &[][..]),
     };
-    sync_entry(output, id, &view.spelled(dn), attributes, &SyncState { state, entry_uuid, cookie });
+    sync_entry(output, id, (&view.spelled(dn), attributes), csns, &SyncState { state, entry_uuid, cookie });
 }
 
 /// Tells a persistent search about a change, if it has asked for that kind.
@@ -112,7 +123,7 @@ mod tests {
         let mark = Mark { index: 77, time_us: 1_735_689_599_000_042 };
         let foreign = "20240101000000.000000Z#000000#001#000000";
         let mut cookie = Cookie::parse(format!("rid=007,sid=002,csn={foreign};{}", mark.to_csn()).as_bytes());
-        assert_eq!(cookie, Cookie { rid: 7, mark: Some(mark) });
+        assert_eq!(cookie, Cookie { rid: 7, mark: Some(mark), has_csn: true });
         assert_eq!(Cookie::parse(&cookie.advance(mark)), cookie);
         for text in [&b""[..], b"\xff\0", b"csn=", format!("csn={foreign}").as_bytes()] {
             assert_eq!(Cookie::parse(text).mark, None);

@@ -114,7 +114,7 @@ impl<'a> Replica<'a> {
                         self.refreshes += 1;
                         break;
                     }
-                    self.take(&record, &feed.update(&record)?, readable);
+                    self.take(&record, &feed.update(at.mark, &record)?, readable);
                     self.position = at;
                 }
                 Ok(())
@@ -257,7 +257,9 @@ fn a_persistent_search_on_member_of_reports_the_deletion_of_a_member() {
     for (class, is_reported) in [("person", true), ("device", false)] {
         let filter = format!("(&(objectClass={class})(memberOf={GROUP}))");
         let reported = Ask { filter: &filter, ..Ask::default() }.with_request(|request| {
-            view.with_feed(request, &ADMIN, |feed| Ok(matches!(feed.update(&deletion)?, Update::Deleted { .. })))
+            view.with_feed(request, &ADMIN, |feed| {
+                Ok(matches!(feed.update(head(&node).mark, &deletion)?, Update::Deleted { .. }))
+            })
         });
         assert_eq!(reported, Ok(is_reported), "{filter}");
     }
