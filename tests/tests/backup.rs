@@ -10,6 +10,7 @@ use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::peons;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::support::wait_until;
 use bindery_wire::request::ChangeOperation;
 
 fn text(path: &Path) -> &str {
@@ -135,6 +136,12 @@ fn an_online_backup_is_consistent_and_restores_into_a_new_cluster() {
             })
             .collect();
         std::thread::sleep(Duration::from_secs(1));
+        // A busy disk allows only a few writes in that second.
+        let progress = search(SUFFIX, "(&(ou=writer*)(description=*))").attributes(&["description"]);
+        wait_until("every writer has made 20 writes", || {
+            let units = Client::admin(old.nodes[0].ldap).unwrap().search(&progress).unwrap().entries;
+            units.iter().filter(|unit| unit.values("description")[0].parse::<usize>().unwrap() > 20).count() == 6
+        });
         let began = Instant::now();
         // Back up a follower, which may lag.
         let follower = (old.leader() + 1) % 3;
