@@ -128,6 +128,15 @@ fn rules_still_refuse_logins_if_slapd_required_authentication() {
 }
 
 #[test]
+fn a_rule_that_slapd_reads_differently_is_set_with_a_warning() {
+    let cluster = ProcessCluster::start(single());
+    write(cluster.path(), &[("rules", "access to filter=(ou:dn:=guests) by * none\n")]);
+    let output = cluster.nodes[0].admin(&["access", "set", text(&cluster.path().join("rules"))]);
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains("its filter sees neither the DN"), "{said}");
+}
+
+#[test]
 fn imported_overlays_select_the_groups_and_references() {
     let cluster = ProcessCluster::start(single());
     let (node, folder) = (&cluster.nodes[0], cluster.path());

@@ -6,7 +6,7 @@
 //!
 //! The other files support these: `shared` holds the state, `audit` logs calls, `convert` maps
 //! types and errors to gRPC, and `snapshot` and `stream` send long replies. `rule_needs` finds the
-//! access rules that depend on the feature level.
+//! access rules that depend on the feature level, and `rule_quirks` those that differ in slapd.
 
 mod audit;
 mod auth;
@@ -15,6 +15,7 @@ mod handler;
 mod load;
 mod peer;
 pub(crate) mod rule_needs;
+pub(crate) mod rule_quirks;
 mod server;
 mod service;
 mod shared;

@@ -50,6 +50,7 @@ pub use identity::Identity;
 pub use limits::{Limit, Limits, check_limits};
 pub(crate) use limits::{LimitRules, Overrides};
 pub(crate) use mapping::{Mapped, Mapping};
+pub use name::matches_empty_dn;
 pub(crate) use name::normal_name;
 pub use parse::{ParseError, parse, words};
 pub use peer::Peer;

@@ -71,6 +71,11 @@ pub(super) fn regex(text: &str) -> Result<Regex, String> {
     built.map_err(|error| format!("{text:?}: {error}"))
 }
 
+/// Returns whether a regular expression matches the DN of an anonymous client.
+pub fn matches_empty_dn(pattern: &str) -> bool {
+    regex(pattern).is_ok_and(|regex| regex.is_match(""))
+}
+
 fn escaped_text(dn: &Dn, value_of: impl Fn(&Ava) -> String) -> String {
     let mut out = String::new();
     for (at, rdn) in dn.rdns().iter().enumerate() {

@@ -5,6 +5,7 @@ use bindery_directory::{ReadView, Settings};
 use tonic::Status;
 
 use crate::admin::rule_needs::RuleNeeds;
+use crate::admin::rule_quirks;
 
 /// Describes who can read which password hashes.
 pub fn describe(Exposure { anonymous, attribute, dn }: &Exposure) -> String {
@@ -48,7 +49,8 @@ fn review_reading(view: &ReadView, next: &Settings, guard: bool) -> Result<Vec<S
             Ok(vec![format!("these rules were deleted; \"bindery access set\" restores them:\n{}", rules.join("\n"))])
         }
         _ => {
-            let mut warnings = Vec::new();
+            let quirk = |rule| Some(format!("{rule}: {}", rule_quirks::difference(rule, view.schema())?));
+            let mut warnings: Vec<String> = next.access_rules().iter().filter_map(quirk).collect();
             if view.history().is_none() {
                 warnings.extend(review_at_level_1(RuleNeeds::of(&next.access_rules(), view.schema()))?);
             }

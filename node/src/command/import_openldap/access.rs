@@ -57,14 +57,28 @@ fn put_context(own: &ContextRules, global: &[&Directive], schema: &Schema, lines
 
 /// Returns whether a rule has a DN pattern, which may match entries outside its own database.
 pub fn has_dn_pattern(rule: &Directive) -> bool {
-    target(rule).iter().any(|word| word.to_ascii_lowercase().starts_with("dn.regex="))
+    target(rule).iter().any(|word| regex_of(word).is_some())
 }
 
-/// Returns the words between "to" and the first "by".
-fn target(rule: &Directive) -> &[String] {
-    let words = rule.words.get(1..).unwrap_or_default();
-    let end = words.iter().position(|word| word.eq_ignore_ascii_case("by")).unwrap_or(words.len());
-    &words[..end]
+fn regex_of(word: &str) -> Option<&str> {
+    word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("dn.regex")).map(|(_, pattern)| pattern)
+}
+
+/// Returns whether slapd takes a word for `*`, which also matches the empty DN.
+pub fn is_any_dn(word: &str) -> bool {
+    regex_of(word).is_some_and(|pattern| pattern.trim_start_matches('^').trim_end_matches('$') == ".*")
+}
+
+/// Returns the words between "to" and the first "by", with slapd's special DNs spelled out.
+fn target(rule: &Directive) -> Vec<String> {
+    let words = rule.words.iter().skip(1).take_while(|word| !word.eq_ignore_ascii_case("by"));
+    let plain = |word: &String| match word.split_once('=') {
+        Some((key, "*")) if key.to_ascii_lowercase().split('.').next() == Some("dn") => "*".to_owned(),
+        _ if is_any_dn(word) => "*".to_owned(),
+        _ if regex_of(word) == Some("") => "dn.base=".to_owned(),
+        _ => word.clone(),
+    };
+    words.map(plain).collect()
 }
 
 /// Formats a rule.
@@ -73,7 +87,12 @@ pub fn line(rule: &Directive) -> String {
 }
 
 fn format_rule(rule: &Directive, what: impl Iterator<Item = String>) -> String {
-    let clauses = rule.words.iter().skip(1 + target(rule).len()).map(|word| rule_word(word));
+    let clauses = rule.words.iter().skip(1 + target(rule).len()).map(|word| match regex_of(word) {
+        // It would match every user here. slapd matches none.
+        Some("") => "dn.regex=^$".to_owned(),
+        _ if is_any_dn(word) => "*".to_owned(),
+        _ => rule_word(word),
+    });
     what.chain(clauses).fold("access to".to_owned(), |line, word| line + " " + &word)
 }
 
@@ -81,7 +100,8 @@ fn format_rule(rule: &Directive, what: impl Iterator<Item = String>) -> String {
 /// Returns `None` if it names none of them.
 pub fn narrowed(rule: &Directive, context: &Context, schema: &Schema) -> Option<String> {
     let is_dn = |word: &&String| word.to_ascii_lowercase().starts_with("dn");
-    let style = match target(rule).iter().find(is_dn) {
+    let target = target(rule);
+    let style = match target.iter().find(is_dn) {
         None => "subtree",
         Some(selector) => {
             let (key, name) = selector.split_once('=').unwrap_or_default();
@@ -100,7 +120,7 @@ pub fn narrowed(rule: &Directive, context: &Context, schema: &Schema) -> Option<
             }
         }
     };
-    let others = target(rule).iter().filter(|word| *word != "*" && !is_dn(word)).map(|word| written(word));
+    let others = target.iter().filter(|word| *word != "*" && !is_dn(word)).map(|word| written(word));
     Some(format_rule(rule, std::iter::once(format!("dn.{style}={}", quoted(&context.name))).chain(others)))
 }
 

@@ -5,7 +5,7 @@
 use bindery_directory::access::check_limits;
 use bindery_model::schema::Schema;
 
-use super::access::written;
+use super::access::{is_any_dn, written};
 use super::directives::Directive;
 
 /// Compares greater than any other limit.
@@ -45,6 +45,7 @@ impl Limits {
     /// Returns an explanation if Bindery cannot express the limit.
     pub fn take(&mut self, directive: &Directive, schema: &Schema) -> Result<(), String> {
         let (selector, words) = match (directive.key().as_str(), directive.words.split_first()) {
+            ("limits", Some((selector, words))) if is_any_dn(selector) => (Some("*".to_owned()), words),
             ("limits", Some((selector, words))) => (Some(written(selector)), words),
             _ => (None, directive.words.as_slice()),
         };
@@ -206,6 +207,7 @@ mod tests {
             ["limits.anonymous.entries unlimited", "limits.bound.entries unlimited"]
         );
         assert_eq!(settings(&[], &[&["limits users size=500"]]), ["limits.bound.entries 500"]);
+        assert_eq!(settings(&[], &[&["limits dn.regex=.* size=7"]]), settings(&[], &[&["limits * size=7"]]));
     }
 
     #[test]

@@ -212,7 +212,7 @@ fn access_rules_are_scoped_to_their_database() {
     let plan = read(
         "access to * by users read\ndatabase mdb\nsuffix dc=a\naccess to * by * read\nsubordinate\n\
          database mdb\nsuffix ou=in,dc=a\naccess to attrs=mail,cn by self write\ndatabase mdb\nsuffix o=b\n\
-         access to dn.regex=\".*\" by * read\ndatabase ldap\nsuffix o=elsewhere\nuri ldap://x\n\
+         access to dn.regex=\"^uid\" by * read\ndatabase ldap\nsuffix o=elsewhere\nuri ldap://x\n\
          database mdb\nsuffix cn=log\ndatabase monitor\nbackend mdb\nidlexp 16\n\
          database mdb\nsuffix o=c\noverlay accesslog\nlogdb cn=log\n",
     );
@@ -226,7 +226,7 @@ fn access_rules_are_scoped_to_their_database() {
             "access to dn.subtree=\"ou=in,dc=a\" by users read",
             "access to dn.subtree=\"ou=in,dc=a\" by * none",
             "access to dn.subtree=\"dc=a\" by * read",
-            "access to dn.regex=.* by * read",
+            "access to dn.regex=^uid by * read",
             "access to * by users read",
         ]
     );
@@ -323,6 +323,30 @@ fn spaces_after_the_commas_of_a_dn_pattern_are_dropped() {
     let plan = read(&format!("database mdb\nsuffix o=a\n{rule}\n"));
     let expected = r#"access to dn.regex="^cn=[^,]+,o=a b$" by dn.regex="cn=x,o=a" none by * read"#;
     assert_eq!(plan.access.lines().nth(1), Some(expected));
+}
+
+#[test]
+fn the_special_dns_of_slapd_keep_their_meaning() {
+    let plan = read(
+        "database mdb\nsuffix o=a\naccess to dn.regex=\"\" by * read\n\
+         access to dn=* by dn.regex=\"\" auth by dn.regex=^.*$ write\n\
+         database mdb\nsuffix o=b\naccess to dn.regex=.* attrs=cn by self read\n",
+    );
+    let expected = [
+        "access to dn.base=\"\" by * read",
+        "access to dn.subtree=\"o=a\" by dn.regex=^$ auth by * write",
+        "access to dn.subtree=\"o=b\" attrs=cn by self read",
+    ];
+    assert_eq!(plan.access.lines().skip(1).collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn rules_that_work_differently_are_reported() {
+    let plan = |rule: &str| read(&format!("database mdb\nsuffix o=a\naccess to {rule}\n"));
+    assert!(!plan("filter=(ou:dn:=guests) by * none").access_is_usable);
+    let halved = plan("* by users write continue by users -z");
+    assert!(halved.access_is_usable);
+    assert_eq!(said(&halved, "access")[0].0, Outcome::Open);
 }
 
 #[test]

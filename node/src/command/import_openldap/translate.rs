@@ -15,6 +15,7 @@ use super::report::Outcome::{self, Needless, Open, Taken};
 use super::report::{Note, Notes};
 use super::{access, authentication, known, schema, unique};
 use crate::admin::rule_needs::RuleNeeds;
+use crate::admin::rule_quirks;
 
 /// The result of the translation.
 #[derive(Debug, Default)]
@@ -405,6 +406,10 @@ impl<'a> Translation<'a> {
                     }
                 }
             }
+            let parsed = rules::parse(&access::line(rule)).unwrap_or_default();
+            if let Some(why) = parsed.first().and_then(|rule| rule_quirks::difference(rule, self.schema)) {
+                self.notes.add(rule, Open, format!("imported, but {why}"));
+            }
             let (outcome, text) = match rule {
                 _ if !rule.first().eq_ignore_ascii_case("to") => (Open, "this is not an access rule"),
                 _ if !are_alike && access::has_dn_pattern(rule) => {
@@ -440,6 +445,7 @@ fn check_rules(text: &str, schema: &Schema, groups: &Groups) -> Result<RuleNeeds
     let rules = rules::parse(text).map_err(|error| error.message)?;
     AccessRules::check(&rules, schema)?;
     rules.iter().try_for_each(|rule| groups.check_rule(rule))?;
+    rules.iter().find_map(|rule| rule_quirks::blind_filter(rule, schema)).map_or(Ok(()), Err)?;
     Ok(RuleNeeds::of(&rules, schema))
 }
 
