@@ -62,8 +62,20 @@ impl Share {
 
     /// Takes `bytes` more, if they are free.
     pub fn grow(&mut self, bytes: usize) -> bool {
+        self.grow_leaving(bytes, 0)
+    }
+
+    /// Takes `bytes` more for a sorter. Unless it needs them, a third of the budget must stay
+    /// free, so that a few large sorts cannot make all others fail.
+    pub fn grow_for_keys(&mut self, bytes: usize, is_needed: bool) -> bool {
+        self.grow_leaving(bytes, if is_needed { 0 } else { self.held.bytes_max / 3 })
+    }
+
+    fn grow_leaving(&mut self, bytes: usize, left_bytes: usize) -> bool {
         while self.fits(bytes) {
-            if let Ok(more) = self.held.free.clone().try_acquire_many_owned(bytes as u32) {
+            if self.held.free.available_permits() >= bytes + left_bytes
+                && let Ok(more) = self.held.free.clone().try_acquire_many_owned(bytes as u32)
+            {
                 match &mut self.permit {
                     Some(permit) => permit.merge(more),
                     None => self.permit = Some(more),
@@ -91,7 +103,7 @@ mod tests {
         let mut parked = held.share();
         assert!(parked.grow(70) && !parked.grow(10));
         let key = SortKey { attribute: b"cn".to_vec(), rule: None, reverse: false };
-        let sorter = Sorter::new(&[key], &Schema::shipped(), Box::new(move |bytes| parked.grow(bytes))).unwrap();
+        let sorter = Sorter::new(&[key], &Schema::shipped(), Box::new(move |bytes, _| parked.grow(bytes))).unwrap();
         held.park(1, b"cookie".to_vec(), Box::new(sorter));
         assert!(held.unpark(2, b"cookie").is_none());
 
@@ -101,5 +113,14 @@ mod tests {
         assert!(!held.share().grow(41));
         drop(first);
         assert!(held.share().grow(41));
+    }
+
+    #[test]
+    fn large_sorts_leave_room_for_others() {
+        let held = Held::new(90);
+        let mut shares = [held.share(), held.share(), held.share()];
+        assert!(shares[0].grow_for_keys(40, false) && shares[1].grow_for_keys(20, false));
+        assert!(!shares[1].grow_for_keys(1, false));
+        assert!(shares[2].grow_for_keys(30, true));
     }
 }

@@ -61,7 +61,11 @@ impl Sorting {
             (Some(sort), _) => sort,
         };
         let mut share = connection.server.held.share();
-        let mut sorter = match Sorter::new(keys, view.schema(), Box::new(move |bytes| share.grow(bytes))) {
+        let mut sorter = match Sorter::new(
+            keys,
+            view.schema(),
+            Box::new(move |bytes, is_needed| share.grow_for_keys(bytes, is_needed)),
+        ) {
             Ok(sorter) => Box::new(sorter),
             Err((error, at)) => {
                 let answer = Answer::from(error);

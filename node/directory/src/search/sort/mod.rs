@@ -43,8 +43,9 @@ const SPARSEST: u64 = 8;
 /// The entries that are handed to the search loop at once.
 const SENT_AT_ONCE: usize = 256;
 
-/// Asks for this many more bytes. They must stay reserved until the closure is dropped.
-type Reserve = Box<dyn FnMut(usize) -> bool + Send + Sync>;
+/// Asks for this many more bytes. They must stay reserved until the closure is dropped. The flag
+/// is set if the search fails without them, and otherwise they only make it faster.
+type Reserve = Box<dyn FnMut(usize, bool) -> bool + Send + Sync>;
 
 /// The state of a sorted search.
 pub struct Sorter {
@@ -110,9 +111,10 @@ impl Keys {
         self.bytes += key.len() + KEY_OVERHEAD_BYTES;
         self.set.insert(key.into());
         if self.bytes > self.bytes_max && self.set.len() <= wanted && self.ceiling.is_none() {
-            match (self.reserve)(self.bytes_max) {
+            let is_needed = self.bytes_max < USEFUL_BYTES;
+            match (self.reserve)(self.bytes_max, is_needed) {
                 true => self.bytes_max *= 2,
-                false => self.is_starved = self.bytes_max < USEFUL_BYTES,
+                false => self.is_starved = is_needed,
             }
         }
         while (self.bytes > self.bytes_max || self.set.len() > wanted)
