@@ -1,5 +1,6 @@
 //! Groups, references, ID allocation and following changes, with real processes.
 
+mod costs;
 mod driver;
 mod follower;
 mod ids;

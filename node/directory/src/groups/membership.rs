@@ -1,5 +1,6 @@
 //! Finds the groups of an entry, and the members of a group.
 
+use super::closures::Closures;
 use super::repair::Repair;
 use super::rules::{GroupKind, GroupRules, Link};
 use super::url::MemberUrl;
@@ -20,9 +21,9 @@ use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, Schema};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// Entries whose groups one request remembers. Nested searches visit the same groups repeatedly.
 const REMEMBERED_MAX: usize = 4096;
@@ -72,6 +73,8 @@ pub(crate) struct Groups<'a, R> {
     cache: &'a GroupCache,
     visibility: Option<&'a dyn Visibility>,
     remembered: RefCell<BTreeMap<u64, Rc<BTreeSet<u64>>>>,
+    /// Those of the search, and the log index of this version.
+    closures: Option<(&'a Closures, u64)>,
 }
 
 impl<'a, R: Records> Groups<'a, R> {
@@ -80,7 +83,12 @@ impl<'a, R: Records> Groups<'a, R> {
         cache: &'a GroupCache,
         visibility: Option<&'a dyn Visibility>,
     ) -> Self {
-        Groups { source, cache, visibility, remembered: RefCell::default() }
+        Groups { source, cache, visibility, remembered: RefCell::default(), closures: None }
+    }
+
+    /// Keeps nested groups in `closures`. The records must be the version at log index `version`.
+    pub(crate) fn keeping(self, closures: Option<&'a Closures>, version: u64) -> Self {
+        Groups { closures: closures.map(|closures| (closures, version)), ..self }
     }
 
     /// Returns the groups that contain `member` directly.
@@ -90,10 +98,7 @@ impl<'a, R: Records> Groups<'a, R> {
         for kind in &self.source.rules.kinds {
             for key in self.keys(kind, &name, member.values) {
                 for group in self.listing(kind, &key)?.iter_from(0) {
-                    if self.is_of_kind(group, kind)?
-                        && (kind.link != Link::Uid
-                            || dit::shares_context(self.source.records, self.source.contexts, &name, group)?)
-                    {
+                    if self.may_list(group, kind, &name)? {
                         groups.insert(group);
                     }
                 }
@@ -107,6 +112,19 @@ impl<'a, R: Records> Groups<'a, R> {
         Ok(groups)
     }
 
+    /// Returns whether [`Groups::of`] includes `group`, without reading the other groups.
+    pub(crate) fn contains(&self, group: u64, member: &Member<'_>) -> Result<bool, DirectoryError> {
+        let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
+        for kind in &self.source.rules.kinds {
+            for key in self.keys(kind, &name, member.values) {
+                if self.listing(kind, &key)?.contains(group) && self.may_list(group, kind, &name)? {
+                    return Ok(true);
+                }
+            }
+        }
+        self.any_url_selects(group, &name, member)
+    }
+
     /// Returns the groups that contain the stored entry `id` directly.
     pub(crate) fn of_id(&self, id: u64) -> Result<Rc<BTreeSet<u64>>, DirectoryError> {
         if let Some(groups) = self.remembered.borrow().get(&id) {
@@ -114,20 +132,29 @@ impl<'a, R: Records> Groups<'a, R> {
         }
         let groups = Rc::new(self.with_member(id, |member| self.of(member))?);
         let mut remembered = self.remembered.borrow_mut();
-        if remembered.len() == REMEMBERED_MAX {
-            remembered.clear();
+        // If a full map were emptied, a walk over more groups would never find one in it.
+        if remembered.len() < REMEMBERED_MAX {
+            remembered.insert(id, groups.clone());
         }
-        remembered.insert(id, groups.clone());
         Ok(groups)
     }
 
     /// Returns `direct` and all groups that contain them, at any depth. Groups may form cycles.
-    pub(crate) fn nested(&self, direct: &BTreeSet<u64>) -> Result<BTreeSet<u64>, DirectoryError> {
-        let (mut all, mut pending) = (direct.clone(), Vec::from_iter(direct.iter().copied()));
-        while let Some(group) = pending.pop() {
+    /// Stops early once the result includes `wanted`.
+    pub(crate) fn nested(&self, direct: &BTreeSet<u64>, wanted: Option<u64>) -> Result<BTreeSet<u64>, DirectoryError> {
+        let (mut all, mut pending) = (direct.clone(), VecDeque::from_iter(direct.iter().copied()));
+        while wanted.is_none_or(|wanted| !all.contains(&wanted))
+            && let Some(group) = pending.pop_front()
+        {
             pending.extend(self.of_id(group)?.iter().filter(|outer| all.insert(**outer)));
         }
         Ok(all)
+    }
+
+    /// Returns the groups that contain the stored entry `id`, at any depth.
+    pub(crate) fn closure(&self, id: u64) -> Result<Arc<IdSet>, DirectoryError> {
+        let find = || Ok(Arc::new(IdSet::from_sorted(self.nested(&*self.of_id(id)?, None)?.into_iter().collect())));
+        self.closures.map_or_else(find, |(closures, version)| closures.get_or_find((version, id), find))
     }
 
     /// Returns whether the client may search `memberOf` of the entry `id`.
@@ -170,9 +197,7 @@ impl<'a, R: Records> Groups<'a, R> {
     pub(crate) fn selects(&self, group: u64, id: u64) -> Result<bool, DirectoryError> {
         self.with_member(id, |member| {
             let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
-            self.urls(group)?
-                .iter()
-                .try_fold(false, |found, (_, url)| Ok(found || self.is_selected(url, &name, member)?))
+            self.any_url_selects(group, &name, member)
         })
     }
 
@@ -333,6 +358,17 @@ impl<'a, R: Records> Groups<'a, R> {
             found = cursor.next()?;
         }
         Ok(IdSet::from_sorted(groups))
+    }
+
+    /// Returns whether `group`, which lists the entry `name` as groups of `kind` do, contains it.
+    fn may_list(&self, group: u64, kind: &GroupKind, name: &NormDn) -> Result<bool, DirectoryError> {
+        let GroupSource { records, contexts, .. } = self.source;
+        Ok(self.is_of_kind(group, kind)?
+            && (kind.link != Link::Uid || dit::shares_context(records, contexts, name, group)?))
+    }
+
+    fn any_url_selects(&self, group: u64, name: &NormDn, member: &Member<'_>) -> Result<bool, DirectoryError> {
+        self.urls(group)?.iter().try_fold(false, |found, (_, url)| Ok(found || self.is_selected(url, name, member)?))
     }
 
     fn is_of_kind(&self, id: u64, kind: &GroupKind) -> Result<bool, DirectoryError> {

@@ -5,14 +5,16 @@
 //!
 //! `rules` says which entries are groups, and `membership` answers questions about them. `url`
 //! describes dynamic groups. `repair` covers the time in which groups still list a former name.
-//! `values` presents the result to filters.
+//! `values` presents the result to filters, and `closures` keeps nested groups for a search.
 
+mod closures;
 mod membership;
 mod repair;
 mod rules;
 mod url;
 mod values;
 
+pub(crate) use closures::Closures;
 pub(crate) use membership::{GroupCache, GroupSource, Groups, Member, Visibility};
 pub(crate) use repair::Repair;
 pub(crate) use rules::{GroupRules, Link};

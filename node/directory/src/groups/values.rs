@@ -6,7 +6,7 @@ use crate::tree::records::Records;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::AttrId;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 
 /// An entry together with its memberships.
@@ -17,6 +17,8 @@ pub(crate) struct WithGroups<'a, 'g, R> {
     inner: &'a dyn EntryValues,
     direct: OnceCell<BTreeSet<u64>>,
     nested: OnceCell<BTreeSet<u64>>,
+    /// Most filters name one group, which is cheaper to test than all groups are to find.
+    has_tested_one: Cell<bool>,
     failure: RefCell<Option<DirectoryError>>,
 }
 
@@ -28,8 +30,8 @@ impl<'a, 'g, R: Records> WithGroups<'a, 'g, R> {
         inner: &'a dyn EntryValues,
         evaluate: impl FnOnce(&dyn EntryValues) -> T,
     ) -> Result<T, DirectoryError> {
-        let (direct, nested, failure) = Default::default();
-        let entry = WithGroups { groups, member, inner, direct, nested, failure };
+        let (direct, nested, has_tested_one, failure) = Default::default();
+        let entry = WithGroups { groups, member, inner, direct, nested, has_tested_one, failure };
         let outcome = evaluate(&entry);
         entry.failure.into_inner().map_or(Ok(outcome), Err)
     }
@@ -40,6 +42,22 @@ impl<'a, 'g, R: Records> WithGroups<'a, 'g, R> {
 
     fn direct(&self) -> &BTreeSet<u64> {
         self.direct.get_or_init(|| self.or_default(self.groups.of(self.member)))
+    }
+
+    fn is_in(&self, group: u64) -> bool {
+        match self.has_tested_one.replace(true) {
+            false => self.or_default(self.groups.contains(group, self.member)),
+            true => self.direct().contains(&group),
+        }
+    }
+
+    fn is_nested_in(&self, group: u64) -> bool {
+        if let Some(nested) = self.nested.get() {
+            return nested.contains(&group);
+        }
+        let found = self.or_default(self.groups.nested(self.direct(), Some(group)));
+        // Only a walk that has missed the group is complete.
+        found.contains(&group) || self.nested.get_or_init(|| found).contains(&group)
     }
 
     /// Passes the DN of entry `id` to `visit`, as a value of `attribute`.
@@ -80,7 +98,7 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
         let found = match (self.is_member_of(test), rule == MatchingRule::DistinguishedNameMatch) {
-            (true, true) => self.or_default(self.groups.find(key)).filter(|group| self.direct().contains(group)),
+            (true, true) => self.or_default(self.groups.find(key)).filter(|group| self.is_in(*group)),
             (true, false) => return self.any_value(test, visit),
             _ if self.inner.any_equal(test, rule, key, visit) => return true,
             (false, true) if test.named == Some(self.groups.source.rules.member) && test.options.is_empty() => {
@@ -95,15 +113,13 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
         let source = &self.groups.source;
         let other = self.or_default(self.groups.find(key));
         if self.is_member_of(test) {
-            let nested = self.nested.get_or_init(|| self.or_default(self.groups.nested(self.direct())));
-            return Some(other.is_some_and(|group| nested.contains(&group)));
+            return Some(other.is_some_and(|group| self.is_in(group) || self.is_nested_in(group)));
         }
         // The chain may lead through hidden groups, so it tells as much as `memberOf` does.
         let other = other.filter(|member| self.or_default(self.groups.are_visible_for(*member)));
         source.rules.lists_members(test.named?).then(|| {
             other.zip(self.member.id).is_some_and(|(member, group)| {
-                self.or_default(self.groups.of_id(member).and_then(|direct| self.groups.nested(&direct)))
-                    .contains(&group)
+                self.or_default(self.groups.closure(member).map(|groups| groups.contains(group)))
             })
         })
     }

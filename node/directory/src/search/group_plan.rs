@@ -54,15 +54,13 @@ impl GroupPlanner<'_> {
         if !nested && (attribute != rules.member || self.groups.dynamic()?.is_empty()) {
             return Ok(indexed);
         }
-        let direct = self.groups.find(key)?.map(|member| self.groups.of_id(member)).transpose()?.unwrap_or_default();
-        let computed = |ids: &BTreeSet<u64>| Node::Computed {
-            attribute,
-            ids: Arc::new(IdSet::from_sorted(ids.iter().copied().collect())),
+        let ids = match self.groups.find(key)? {
+            None => Arc::new(IdSet::Empty),
+            Some(member) if nested => self.groups.closure(member)?,
+            Some(member) => Arc::new(IdSet::from_sorted(self.groups.of_id(member)?.iter().copied().collect())),
         };
-        Ok(match nested {
-            true => computed(&self.groups.nested(&direct)?),
-            false => Node::Or { of: vec![indexed, computed(&direct)], exact: false },
-        })
+        let computed = Node::Computed { attribute, ids };
+        Ok(if nested { computed } else { Node::Or { of: vec![indexed, computed], exact: false } })
     }
 
     /// Returns a superset of the members of `group`, or `None` if that takes too long.

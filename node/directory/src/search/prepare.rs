@@ -106,7 +106,7 @@ impl ReadView {
         if !uses_groups && collections.is_empty() {
             return plan::choose(&planner, resolved);
         }
-        let (groups, budget) = (self.groups(asker), Cell::new(0));
+        let (groups, budget) = (self.groups_for(asker, memo), Cell::new(0));
         let adjust = |test: &AttributeTest, assertion: &Assertion, indexed| match &groups {
             // No index knows inherited values.
             _ if collections.iter().any(|own| test.ids.iter().any(|id| own.values.has(*id))) => {

@@ -25,6 +25,8 @@ use std::sync::OnceLock;
 const ENTRY_LARGE_BYTES: u64 = 64 << 10;
 /// An estimate for one member of a dynamic group: its DN and the list that holds it.
 const MEMBER_BYTES: u64 = 128;
+/// If a filter names more groups, listing those of an entry is cheaper than looking each one up.
+const GROUPS_TESTED_MAX: usize = 32;
 
 /// An entry and the client's rights on it.
 pub(super) struct Shown<'a> {
@@ -70,7 +72,7 @@ impl<'a> Presenter<'a> {
             filter,
             wide,
             selection,
-            groups: view.groups(asker),
+            groups: view.groups_for(asker, request.memo),
             tests_groups,
             inherits,
         })
@@ -92,6 +94,9 @@ impl<'a> Presenter<'a> {
         let candidate = self.candidate(shown, dn)?;
         let groups = self.groups.as_ref().filter(|_| self.tests_groups && !shown.is_deleted);
         let wide = self.wide.get_or_init(|| match &self.view.config.groups {
+            Some(rules) if self.items_on(rules.member_of) > GROUPS_TESTED_MAX => {
+                WideFilter::new(self.filter, &[rules.member])
+            }
             Some(rules) => WideFilter::new(self.filter, &[rules.member, rules.member_of]),
             None => WideFilter::new(self.filter, &[]),
         });
@@ -103,6 +108,12 @@ impl<'a> Presenter<'a> {
             }
             None => candidate.evaluate(self.filter, groups, looks),
         }
+    }
+
+    fn items_on(&self, attribute: AttrId) -> usize {
+        let mut items = 0;
+        self.filter.for_each_item(&mut |test, _| items += usize::from(test.named == Some(attribute)));
+        items
     }
 
     fn candidate<'s, N: Fn() -> Result<String, DirectoryError>>(

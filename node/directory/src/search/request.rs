@@ -1,8 +1,12 @@
 //! The request, the callbacks and the outcome of a search.
 
 use super::alias::Deref;
+use crate::access::Asker;
 use crate::error::DirectoryError;
+use crate::groups::{Closures, Groups};
 use crate::index::idset::IdSet;
+use crate::state::view::ReadView;
+use crate::tree::records::Published;
 use crate::tree::scope::Scope;
 use bindery_model::filter::{Filter, ResolvedFilter, WideFilter};
 use bindery_model::schema::Schema;
@@ -157,7 +161,19 @@ impl From<SearchOutcome> for SearchSummary {
 pub struct PlanMemo {
     /// The members of the groups that the filter names.
     members: Mutex<BTreeMap<(Vec<u8>, bool), Members>>,
+    closures: Closures,
     long: Option<Box<Mutex<Long>>>,
+}
+
+impl ReadView {
+    /// Like [`ReadView::groups`], for a search that may have a `memo`.
+    pub(super) fn groups_for<'a>(
+        &'a self,
+        asker: &'a Asker<'a, Published>,
+        memo: Option<&'a PlanMemo>,
+    ) -> Option<Groups<'a, Published>> {
+        Some(self.groups(asker)?.keeping(memo.map(|memo| &memo.closures), self.applied_index()))
+    }
 }
 
 /// The preparations for a filter with many thousands of items.

@@ -99,7 +99,15 @@ impl Model {
         let member = random.pick(self.items.keys()).unwrap();
         let kinds = KINDS.into_iter().filter(|(class, _)| self.classes.contains(class));
         let (_, listing) = random.pick(kinds).unwrap_or(KINDS[0]);
+        // A long list takes another path than a single item, and so does the second item.
+        let other = random.pick(self.select(|dn, _| dn.starts_with("cn="))).unwrap();
+        let absent: String = (0..40).map(|number| format!("(memberOf=cn=absent{number},{TOP})")).collect();
+        let in_either = self.select(|dn, _| direct[dn].contains(&group) || direct[dn].contains(&other));
+        let in_both = self.select(|dn, _| nested(dn).contains(&group) && nested(dn).contains(&other));
         for (filter, expected) in [
+            (format!("(|(memberOf={group})(memberOf={other}))"), in_either.clone()),
+            (format!("(|{absent}(memberOf={group})(memberOf={other}))"), in_either),
+            (format!("(&(memberOf{IN_CHAIN}={group})(memberOf{IN_CHAIN}={other}))"), in_both),
             (format!("(memberOf={group})"), self.select(|dn, _| direct[dn].contains(&group))),
             (format!("(memberOf{IN_CHAIN}={group})"), self.select(|dn, _| nested(dn).contains(&group))),
             (format!("({listing}{IN_CHAIN}={member})"), nested(member)),
