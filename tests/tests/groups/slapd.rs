@@ -42,7 +42,7 @@ impl Slapd {
         let folder = self.folder.path();
         let schemas = ["core", "cosine", "inetorgperson", "nis", "dyngroup"];
         let config = format!(
-            "{}modulepath /usr/lib/ldap\nmoduleload back_mdb\ndatabase mdb\nmaxsize 1073741824\ndbnosync\n\
+            "{}modulepath /usr/lib/ldap\nmoduleload back_mdb\nmoduleload ppolicy\ndatabase mdb\nmaxsize 1073741824\ndbnosync\n\
              directory {}\nsuffix {SUFFIX}\nrootdn {ADMIN_DN}\nrootpw {ADMIN_PASSWORD}\n\
              index objectClass,entryUUID eq\n\
              syncrepl rid=001 provider={} {mode} retry=\"1 +\" searchbase={SUFFIX} schemachecking=on \
@@ -94,11 +94,14 @@ impl Slapd {
             );
             std::thread::sleep(Duration::from_millis(100));
         }
-        let mut attributes = vec!["*", "entryUUID", "modifyTimestamp"];
-        // A present phase gives unchanged entries a newer CSN, and so does a load of old entries.
-        attributes.extend((self.full_transfers() == 1 && !self.has_loaded_csns).then_some("entryCSN"));
-        let all = search(SUFFIX, "(objectClass=*)").attributes(&attributes);
-        let [mut ours, theirs] = clients.map(|mut client| entries_of(&client.search(&all).unwrap().ok().entries));
+        let all = search(SUFFIX, "(objectClass=*)").attributes(&["*", "entryUUID", "entryCSN", "modifyTimestamp"]);
+        let [mut ours, mut theirs] = clients.map(|mut client| entries_of(&client.search(&all).unwrap().ok().entries));
+        // A full transfer gives its entries a CSN of its own, and so does a load of old entries.
+        for (dn, copy) in &mut theirs {
+            if self.has_loaded_csns || copy["entryCSN"].iter().any(|csn| csn.ends_with("#7fffff")) {
+                ours.get_mut(dn).into_iter().chain([copy]).for_each(|entry| drop(entry.remove("entryCSN")));
+            }
+        }
         // A replica gets no computed members.
         ours.values_mut().filter(|own| own.contains_key("memberURL")).for_each(|own| drop(own.remove("member")));
         let wrong = differences(&ours, &theirs);
@@ -226,6 +229,31 @@ fn slapd_follows_entries_that_were_loaded_with_the_csns_of_another_server() {
     slapd.start(&driver.cluster.nodes[0], PERSIST);
     slapd.assert_equals(&driver.cluster.nodes[0]);
     assert_eq!(slapd.full_transfers(), 2);
+}
+
+#[test]
+fn slapd_follows_a_lock_and_mirrors_that_keep_the_csn_of_a_renamed_entry() {
+    let Some(mut slapd) = Slapd::new() else { return };
+    slapd.has_loaded_csns = true;
+    let driver = Driver::start(1, 20, 2);
+    let node = &driver.cluster.nodes[0];
+    let mirror = |uid: &str| {
+        let ldif = format!(
+            "dn: ou=mirror,{SUFFIX}\nobjectClass: organizationalUnit\n\n\
+             dn: uid={uid},ou=mirror,{SUFFIX}\nobjectClass: account\nuid: {uid}\nl: {uid}\n\
+             entryUUID: 5b0c1f0e-3a52-4c7e-9d41-7f6e2a8b9c10\nentryCSN: 20240101000000.000000Z#000000#000#000000\n"
+        );
+        node.admin_ok(&["load", "--mirror", &file(node, "mirror.ldif", ldif)]);
+    };
+    mirror("a");
+    slapd.start(node, PERSIST);
+    slapd.assert_equals(node);
+    slapd.stop();
+    ["b", "c"].into_iter().for_each(mirror);
+    node.admin_ok(&["account", "lock", &format!("uid=c,ou=mirror,{SUFFIX}")]);
+    slapd.start(node, PERSIST);
+    slapd.assert_equals(node);
+    assert_eq!(slapd.full_transfers(), 1);
 }
 
 /// After moves, a parent can be younger than its children.

@@ -44,6 +44,12 @@ fn described<'a>(
     list.iter().filter_map(|own| Some((AttributeDescription::parse(own.attribute.as_bytes(), schema).ok()?, own)))
 }
 
+/// A load can give a renamed entry its former CSN again, so only the name shows the later change.
+fn has_same_rdn(now: &str, then: &str, schema: &Schema) -> bool {
+    let rdn = |dn| Name::parse(dn, schema).ok().map(|name| name.norm.rdns().first().cloned());
+    now == then || rdn(now).zip(rdn(then)).is_none_or(|(now, then)| now == then)
+}
+
 impl Image {
     /// Uses the stored values if the entry still exists.
     pub(super) fn latest(view: &ReadView, record: &ChangeRecord) -> Result<Image, OpError> {
@@ -53,7 +59,8 @@ impl Image {
         }
         let mut loaded = stored::load(&view.store, record.entry_id)?;
         let csn = schema.attribute_id(b"entryCSN");
-        let is_current = csn.is_some_and(|csn| loaded.entry.plain_values(csn).first() == Some(&record.csn));
+        let is_current = csn.is_some_and(|csn| loaded.entry.plain_values(csn).first() == Some(&record.csn))
+            && current_dn.as_ref().is_some_and(|dn| has_same_rdn(dn, &record.dn, schema));
         let mut source = if is_current { Source::Current } else { Source::Later };
         if !is_current && record.kind() != RecordKind::Modify {
             // The values must fit the name of that time, and the later changes must look newer.

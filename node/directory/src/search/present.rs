@@ -10,6 +10,7 @@ use crate::access::{Asker, Rights, Table};
 use crate::error::DirectoryError;
 use crate::groups::{Groups, Member};
 use crate::index::idset::IdSet;
+use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::records::Published;
@@ -190,6 +191,13 @@ impl<'a> Presenter<'a> {
                 picker.skip(groups.source.rules.member);
                 self.add_members(groups, id, &dynamic, &mut computed)?;
             }
+        }
+        // slapd lacks this attribute, and its replication would stop at the first locked account.
+        if self.request.for_replica
+            && let Some(disabled) =
+                self.view.schema().attribute_id(DISABLED.as_bytes()).filter(|id| !self.is_named(*id))
+        {
+            picker.skip(disabled);
         }
         picker.pick(entry, id, &self.selection, rights, self.view, types_only)?;
         if self.selection.all_operational_attributes() || self.selection.has_named() {

@@ -158,14 +158,10 @@ impl Follower {
 
     fn send_content(&mut self, connection: &mut Connection, view: &ReadView, began: Instant) -> Result<Halt, Answer> {
         let (message_id, mut failure) = (self.query.message_id, None);
-        let csns = match &self.protocol {
-            // The cookie of another server may be as new as any entry.
-            Protocol::Sync { cookie, .. } => {
-                let after = cookie.mark.or(cookie.has_csn.then_some(self.position.mark));
-                Some(CsnRange::new(after, self.position))
-            }
-            Protocol::Persistent(_) => None,
-        };
+        // A client with any cookie may hold copies as new as this version. slapd sends only its id
+        // after a transfer that has broken off.
+        let after = self.order.is_some().then_some(self.position.mark);
+        let csns = self.query.for_replica.then(|| CsnRange::new(after, self.position));
         let mut write = |output: &mut Vec<u8>, item: &SearchItem<'_>| match (item, &csns) {
             (SearchItem::Entry { id, dn, attributes, .. }, Some(csns)) => match view.uuid_of(*id) {
                 Ok(entry_uuid) => notify::sync_entry(

@@ -18,21 +18,18 @@ pub struct Cookie {
     rid: u16,
     /// `None` if the client has no cookie, or one from another server.
     pub mark: Option<Mark>,
-    /// False at slapd's first start, when it sends only its id.
-    pub has_csn: bool,
 }
 
 impl Cookie {
     pub fn parse(cookie: &[u8]) -> Cookie {
         let text = String::from_utf8_lossy(cookie);
         let field = |name| text.split(',').find_map(|field| field.strip_prefix(name)).unwrap_or_default();
-        let (rid, csns) = (field("rid=").parse().unwrap_or(0), field("csn="));
-        Cookie { rid, mark: csns.split(';').find_map(Mark::from_csn), has_csn: !csns.is_empty() }
+        Cookie { rid: field("rid=").parse().unwrap_or(0), mark: field("csn=").split(';').find_map(Mark::from_csn) }
     }
 
     /// Moves the cookie to `mark` and returns its text.
     pub fn advance(&mut self, mark: Mark) -> Vec<u8> {
-        (self.mark, self.has_csn) = (Some(mark), true);
+        self.mark = Some(mark);
         format!("rid={:03},csn={}", self.rid, mark.to_csn()).into_bytes()
     }
 }
@@ -123,7 +120,7 @@ mod tests {
         let mark = Mark { index: 77, time_us: 1_735_689_599_000_042 };
         let foreign = "20240101000000.000000Z#000000#001#000000";
         let mut cookie = Cookie::parse(format!("rid=007,sid=002,csn={foreign};{}", mark.to_csn()).as_bytes());
-        assert_eq!(cookie, Cookie { rid: 7, mark: Some(mark), has_csn: true });
+        assert_eq!(cookie, Cookie { rid: 7, mark: Some(mark) });
         assert_eq!(Cookie::parse(&cookie.advance(mark)), cookie);
         for text in [&b""[..], b"\xff\0", b"csn=", format!("csn={foreign}").as_bytes()] {
             assert_eq!(Cookie::parse(text).mark, None);

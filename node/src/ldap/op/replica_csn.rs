@@ -14,7 +14,7 @@ const SERVER_ID: std::ops::Range<usize> = 30..33;
 
 /// The CSNs that a client accepts at one point of a search.
 pub struct CsnRange {
-    /// The CSN of the client's cookie. Empty if it has no entries yet.
+    /// No copy that the client holds is newer. Empty if it has none.
     after: String,
     /// The CSN of the next cookie.
     until: String,
