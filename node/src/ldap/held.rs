@@ -62,20 +62,8 @@ impl Share {
 
     /// Takes `bytes` more, if they are free.
     pub fn grow(&mut self, bytes: usize) -> bool {
-        self.grow_leaving(bytes, 0)
-    }
-
-    /// Takes `bytes` more for a sorter. Unless it needs them, a third of the budget must stay
-    /// free, so that a few large sorts cannot make all others fail.
-    pub fn grow_for_keys(&mut self, bytes: usize, is_needed: bool) -> bool {
-        self.grow_leaving(bytes, if is_needed { 0 } else { self.held.bytes_max / 3 })
-    }
-
-    fn grow_leaving(&mut self, bytes: usize, left_bytes: usize) -> bool {
         while self.fits(bytes) {
-            if self.held.free.available_permits() >= bytes + left_bytes
-                && let Ok(more) = self.held.free.clone().try_acquire_many_owned(bytes as u32)
-            {
+            if let Ok(more) = self.held.free.clone().try_acquire_many_owned(bytes as u32) {
                 match &mut self.permit {
                     Some(permit) => permit.merge(more),
                     None => self.permit = Some(more),
@@ -87,6 +75,14 @@ impl Share {
             }
         }
         false
+    }
+
+    /// Takes `bytes` more for a sorter. Unless it needs them, a third of the budget must stay
+    /// free or parked, so that a few large sorts cannot make all others fail.
+    pub fn grow_for_keys(&mut self, bytes: usize, is_needed: bool) -> bool {
+        let Held { free, bytes_max, parked } = &*self.held;
+        let parked_bytes: usize = parked.lock().iter().map(|(.., sorter)| sorter.reserved_bytes()).sum();
+        (is_needed || free.available_permits() + parked_bytes >= bytes + bytes_max / 3) && self.grow(bytes)
     }
 }
 

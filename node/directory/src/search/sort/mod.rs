@@ -168,6 +168,11 @@ impl Sorter {
         (self.after, self.sends_references) = (position.to_vec(), false);
     }
 
+    /// Returns the memory that `reserve` has granted.
+    pub fn reserved_bytes(&self) -> usize {
+        self.keys.bytes_max - FREE_BYTES
+    }
+
     /// Returns how far the search has got.
     pub fn position(&self) -> &[u8] {
         &self.after
