@@ -169,14 +169,14 @@ impl Pattern {
         if self.style != Style::Regex {
             return;
         }
-        let mut parts = self.text.split(',');
-        let mut joined = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
+        let (mut joined, mut opened, mut closed) = (String::new(), 0, 0);
+        for part in self.text.split_inclusive(',') {
             // The spaces in `[^, ]` and `, *` do no harm, and have a meaning.
             let rest = part.trim_start_matches(' ');
-            let is_in_class = joined.matches('[').count() > joined.matches(']').count();
-            let is_kept = is_in_class || rest.starts_with(['*', '?', '+', '{']);
-            joined.extend([",", if is_kept { part } else { rest }]);
+            let is_kept = joined.is_empty() || opened > closed || rest.starts_with(['*', '?', '+', '{']);
+            joined.push_str(if is_kept { part } else { rest });
+            opened += part.matches('[').count();
+            closed += part.matches(']').count();
         }
         self.text = joined;
     }

@@ -89,7 +89,9 @@ impl Operational {
         fill(self.create_timestamp, &time);
         fill(self.modifiers_name, &requester);
         fill(self.modify_timestamp, &time);
-        fill(self.entry_csn, &|| stamp::entry_csn(context.time_us, context.position, ordinal).into_bytes().into());
+        fill(self.entry_csn, &|| {
+            stamp::entry_csn(context.time_us, context.position.index, ordinal).into_bytes().into()
+        });
     }
 
     /// Returns whether `entry` comes from a directory dump, which shows in its having an
@@ -117,14 +119,14 @@ impl Operational {
         };
         put(self.modifiers_name, requester.to_owned());
         put(self.modify_timestamp, stamp::generalized_time(context.time_us));
-        put(self.entry_csn, stamp::entry_csn(context.time_us, context.position, ordinal));
+        put(self.entry_csn, stamp::entry_csn(context.time_us, context.position.index, ordinal));
     }
 
     /// Sets only `entryCSN`. An update of account state has no modifier, and clients that poll
     /// `modifyTimestamp` should not fetch the entry again for it.
     pub(crate) fn note(&self, entry: &mut Entry, context: &Context) {
         if let Some(id) = self.entry_csn {
-            let csn = stamp::entry_csn(context.time_us, context.position, 0);
+            let csn = stamp::entry_csn(context.time_us, context.position.index, 0);
             entry.set(AttributeDescription::plain(id), vec![csn.into_bytes()]);
         }
     }

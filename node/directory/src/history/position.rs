@@ -55,9 +55,7 @@ impl Mark {
 impl Position {
     /// Returns an `entryCSN` that sorts after those of earlier records, and before the cookie.
     pub fn to_entry_csn(self) -> String {
-        let Mark { index, time_us } = self.mark;
-        let ordinal = u64::from(self.ordinal).min(AFTER_ENTRIES - 1);
-        format!("{}#{:06x}#000#{ordinal:06x}", stamp::generalized_time_exact(time_us), index % (1 << FIELD_BITS))
+        stamp::entry_csn(self.mark.time_us, self.mark.index, u64::from(self.ordinal).min(AFTER_ENTRIES - 1) as usize)
     }
 
     pub(super) fn key(self) -> Vec<u8> {
@@ -75,14 +73,13 @@ impl Position {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tree::position::LogPosition;
 
     #[test]
     fn a_mark_survives_as_a_csn_that_sorts_after_its_entries() {
         for index in [1, 0xff_ffff, 0x100_0000, 1 << 46] {
             let mark = Mark { index, time_us: 1_735_689_599_000_042 };
             assert_eq!(Mark::from_csn(&mark.to_csn()), Some(mark));
-            let entry = stamp::entry_csn(mark.time_us, LogPosition { term: 1, leader: 1, index }, 999);
+            let entry = stamp::entry_csn(mark.time_us, index, 999);
             assert!(entry < mark.to_csn());
             assert_eq!(Mark::from_csn(&entry), None);
             assert_eq!(Position { mark, ordinal: 999 }.to_entry_csn(), entry);

@@ -1,7 +1,5 @@
 //! Derives timestamps, change sequence numbers and UUIDs from a command's stamp and log position.
 
-use super::position::LogPosition;
-
 /// The end of the year 9999. `GeneralizedTime` has four digits for the year (RFC 4517 3.3.13).
 pub const TIME_MAX_US: u64 = 253_402_300_799_999_999;
 
@@ -86,14 +84,14 @@ pub(crate) fn generalized_time_exact(time_us: u64) -> String {
 /// The count orders changes within one microsecond, and consists of the low bits of the log index.
 /// The server id is always 0, because there is a single writer. `ordinal` is the position of the
 /// entry within its command.
-pub fn entry_csn(time_us: u64, position: LogPosition, ordinal: usize) -> String {
+pub fn entry_csn(time_us: u64, index: u64, ordinal: usize) -> String {
     let civil = civil(time_us);
     let mut out = Vec::with_capacity(40);
     push_seconds(&civil, &mut out);
     out.push(b'.');
     push_digits::<6, 10>(civil.micros, &mut out);
     out.extend_from_slice(b"Z#");
-    push_digits::<6, 16>(position.index, &mut out);
+    push_digits::<6, 16>(index, &mut out);
     out.extend_from_slice(b"#000#");
     push_digits::<6, 16>(ordinal as u64, &mut out);
     text(out)
@@ -135,8 +133,7 @@ mod tests {
 
     #[test]
     fn csn_and_uuid_are_well_formed() {
-        let position = LogPosition { term: 1, leader: 2, index: 0x1_0000_00ff };
-        assert_eq!(entry_csn(1_735_689_599_000_042, position, 3), "20241231235959.000042Z#0000ff#000#000003");
+        assert_eq!(entry_csn(1_735_689_599_000_042, 0x1_0000_00ff, 3), "20241231235959.000042Z#0000ff#000#000003");
         let uuid = entry_uuid(&[7; 16], 0);
         assert_eq!(uuid.len(), 36);
         assert_eq!(uuid.as_bytes()[14], b'4');

@@ -93,6 +93,11 @@ pub(super) fn parse_pieces(pieces: &[Piece], skipped: &mut Vec<String>) -> Resul
     Ok(pending)
 }
 
+/// Expands `oid` with the macros among `pieces`.
+pub(super) fn numeric_oid(oid: &str, pieces: &[Piece]) -> Option<String> {
+    Macros::collect(pieces).ok()?.numeric(oid)
+}
+
 /// The OID macros and syntax substitutions that one text declares.
 struct Macros {
     macros: HashMap<String, String>,

@@ -11,8 +11,6 @@ use super::report::Outcome::{Needless, Open, Taken};
 
 /// OpenLDAP's OID arc. Only its configuration, monitor and log entries use these definitions.
 const OPENLDAP_ARC: &str = "1.3.6.1.4.1.4203.";
-/// Ends the expansion of macros that refer to each other. slapd's own are nested four deep.
-const MACRO_DEPTH_MAX: usize = 32;
 
 /// Returns the schema file keyword for a definition, or `None` for any other directive.
 pub fn keyword(directive: &Directive) -> Option<&'static str> {
@@ -28,22 +26,12 @@ pub fn keyword(directive: &Directive) -> Option<&'static str> {
 
 /// Returns whether a definition is built into slapd. Users sometimes add their own definitions to
 /// the same entry.
-fn is_slapd_definition(text: &str, macros: &BTreeMap<String, &str>, schema: &Schema) -> bool {
+fn is_slapd_definition(text: &str, merge: &Merge) -> bool {
+    let schema = merge.schema();
     let oid = text.trim_start_matches(['(', ' ']).split_whitespace().next().unwrap_or_default();
-    numeric(oid, macros).is_none_or(|oid| {
+    merge.numeric_oid(oid).is_none_or(|oid| {
         oid.starts_with(OPENLDAP_ARC) || schema.attribute(&oid).is_some() || schema.object_class(&oid).is_some()
     })
-}
-
-/// Expands the macros in an OID. Their names are in lower case.
-fn numeric(oid: &str, macros: &BTreeMap<String, &str>) -> Option<String> {
-    let expand = |oid: &String| {
-        let (name, rest) = oid.split_once(':').unwrap_or((oid, ""));
-        let start = macros.get(&name.to_ascii_lowercase())?;
-        Some(if rest.is_empty() { (*start).to_owned() } else { format!("{start}.{rest}") })
-    };
-    let mut steps = std::iter::successors(Some(oid.to_owned()), expand).take(MACRO_DEPTH_MAX);
-    steps.find(|oid| oid.starts_with(|first: char| first.is_ascii_digit()))
 }
 
 /// Returns the resulting schema and the text of the definitions to add.
@@ -55,12 +43,9 @@ pub fn collect(directives: &[Directive], notes: &mut Notes) -> (Schema, String) 
             notes.add(directive, Open, problem);
         }
     }
-    let macros = defined("objectidentifier")
-        .filter_map(|one| Some((one.first().to_ascii_lowercase(), one.words.get(1)?.as_str())))
-        .collect();
     let (own, mut waiting): (Vec<&Directive>, Vec<&Directive>) = defined("attributetype")
         .chain(defined("objectclass"))
-        .partition(|one| one.origin == Origin::BuiltIn && is_slapd_definition(&one.text, &macros, merge.schema()));
+        .partition(|one| one.origin == Origin::BuiltIn && is_slapd_definition(&one.text, &merge));
     if let Some(directive) = own.last() {
         notes.add(directive, Needless, "schema: slapd's built-in definitions");
     }

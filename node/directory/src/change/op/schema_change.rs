@@ -24,7 +24,7 @@ use crate::tree::well_known::EXTENSIBLE_OBJECT;
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::matching::MatchingRule;
-use bindery_model::schema::{AttributeType, DefinitionKind, ObjectClass, Schema};
+use bindery_model::schema::{AttrId, AttributeType, DefinitionKind, ObjectClass, Schema};
 use std::sync::Arc;
 
 /// Builds the command that replaces definitions with those in `text` and adds any new ones.
@@ -70,8 +70,8 @@ pub fn prepare_drop(
     Ok(Command::new(identity, Operation::SchemaDrop(SchemaDrop { kind, name: name.to_owned() })))
 }
 
-/// Refuses the drop if a value uses a name of the definition, in a DN or instead of an
-/// OID. That value could no longer be normalised.
+/// Refuses the drop if a value uses a name of the definition, in a DN or instead of an OID.
+/// That value could no longer be normalised.
 ///
 /// The scan misses concurrent writes. Repeating it in apply would stall every node.
 fn refuse_named(view: &ReadView, kind: DefinitionKind, name: &str) -> Result<(), OpError> {
@@ -81,7 +81,7 @@ fn refuse_named(view: &ReadView, kind: DefinitionKind, name: &str) -> Result<(),
     let is_attribute = |name: &[u8]| attribute.is_some() && schema.attribute_id(name) == attribute;
     let in_dn = |value: &[u8]| {
         let uses = |dn: Dn| dn.rdns().iter().flat_map(Rdn::avas).any(|ava| is_attribute(ava.attribute().as_bytes()));
-        attribute.is_some() && Dn::parse(value).is_ok_and(uses)
+        Dn::parse(value).is_ok_and(uses)
     };
     let as_oid = |value: &[u8]| {
         let value = value.trim_ascii();
@@ -89,7 +89,7 @@ fn refuse_named(view: &ReadView, kind: DefinitionKind, name: &str) -> Result<(),
             && schema.object_class_id(value).map_or_else(|| is_attribute(value), |own| Some(own) == class)
     };
     let inconsistent = |id: u64, what: String| DirectoryError::inconsistent(format!("entry {id}: {what}"));
-    let find = || -> Result<Option<u64>, DirectoryError> {
+    let find = || -> Result<Option<(u64, AttrId)>, DirectoryError> {
         let mut cursor = view.store().cursor(ID2ENTRY);
         let mut found = cursor.seek_first()?;
         while found {
@@ -97,27 +97,27 @@ fn refuse_named(view: &ReadView, kind: DefinitionKind, name: &str) -> Result<(),
             let entry = StoredEntry::parse(cursor.value()).map_err(|error| inconsistent(id, error.to_string()))?;
             for own in entry.attributes() {
                 let names: &dyn Fn(&[u8]) -> bool = match schema.attribute_by_id(own.id()) {
-                    Some(known) if known.syntax.is_dn_valued() => &in_dn,
+                    Some(known) if attribute.is_some() && known.syntax.is_dn_valued() => &in_dn,
                     Some(known) if known.equality == Some(MatchingRule::ObjectIdentifierMatch) => &as_oid,
                     _ => continue,
                 };
                 let named = own.values().any(names)
                     || own.out_of_line().is_some() && out_of_line::any_of(view.store(), id, &own, names)?;
                 if named {
-                    return Ok(Some(id));
+                    return Ok(Some((id, own.id())));
                 }
             }
             found = cursor.next()?;
         }
         Ok(None)
     };
-    match find()? {
-        None => Ok(()),
-        Some(id) => {
-            let dn = view.dn_of(id)?.unwrap_or_default();
-            refuse(format!("a value of {dn} uses the name {name}; change or delete that value first"))
-        }
-    }
+    let Some((id, holder)) = find()? else { return Ok(()) };
+    let dn = view.dn_of(id)?.unwrap_or_default();
+    let is_dn = schema.attribute_by_id(holder).is_some_and(|own| own.syntax.is_dn_valued());
+    refuse(match schema.attribute(name).filter(|_| is_dn) {
+        Some(own) => format!("a value of {dn} is a name with {}; change or delete that value first", own.name()),
+        None => format!("a value of {dn} uses the name {name}; change or delete that value first"),
+    })
 }
 
 fn refuse<T>(what: String) -> Result<T, OpError> {

@@ -8,11 +8,9 @@ use crate::command::Add;
 use crate::error::DirectoryError;
 use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
-use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::tables::ROOT_ID;
-use bindery_model::dn::NormDn;
 use bindery_model::entry::Entry;
 use bindery_model::schema::{AttrId, Schema};
 use std::collections::BTreeSet;
@@ -39,7 +37,7 @@ impl Wanted {
         let (name, operational) = (Name::parse(&add.dn, schema)?, Operational::find(schema));
         let given = new_entry::given(add.clone());
         let entry = new_entry::checked(Origin::Load, schema, &operational, &mut Spelled::default(), &name, given)?;
-        Ok(Wanted { occupant: find(view, &name.norm)?, is_dumped: operational.is_dumped(&entry), name, entry })
+        Ok(Wanted { occupant: view.id_of(&name.norm)?, is_dumped: operational.is_dumped(&entry), name, entry })
     }
 
     /// Returns whether replacing `stored` with this entry would change none of its values.
@@ -93,15 +91,8 @@ impl Wanted {
     }
 }
 
-pub(super) fn find(view: &ReadView, name: &NormDn) -> Result<Option<u64>, DirectoryError> {
-    Ok(match dit::resolve(view.store(), view.settings().naming_contexts(), name)? {
-        Resolved::Found { id } => Some(id),
-        Resolved::Root | Resolved::Missing { .. } => None,
-    })
-}
-
 pub(super) fn find_dn(view: &ReadView, dn: &str) -> Result<Option<u64>, MirrorError> {
-    Ok(find(view, &Name::parse(dn, view.schema())?.norm)?)
+    Ok(view.id_of(&Name::parse(dn, view.schema())?.norm)?)
 }
 
 pub(super) fn uuid(entry: &Entry, schema: &Schema) -> Option<Vec<u8>> {
@@ -112,7 +103,7 @@ impl ReadView {
     /// Returns the `userPassword` values of the entry `dn`, or none if there is no such entry.
     pub fn password_hashes_at(&self, dn: &str) -> Result<Vec<Vec<u8>>, DirectoryError> {
         let Ok(name) = Name::parse(dn, self.schema()) else { return Ok(Vec::new()) };
-        Ok(match find(self, &name.norm)?.zip(self.schema().attribute_id(b"userPassword")) {
+        Ok(match self.id_of(&name.norm)?.zip(self.schema().attribute_id(b"userPassword")) {
             Some((id, password)) => stored::load(self.store(), id)?.entry.plain_values(password).to_vec(),
             None => Vec::new(),
         })

@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub use mode::MergeMode;
 
 use super::compile::Outcome;
-use super::pending::{Def, Pending, parse_pieces};
+use super::pending::{Def, Pending, numeric_oid, parse_pieces};
 use super::text::{Piece, PieceKind, split};
 use super::{Added, AttrId, DefinitionKind, ObjectClassId, Schema, slot};
 use crate::error::SchemaError;
@@ -113,6 +113,11 @@ impl Merge {
             }
         }
         Ok(merged)
+    }
+
+    /// Expands `oid` with the macros of the files so far. Returns `None` if none defines it.
+    pub fn numeric_oid(&self, oid: &str) -> Option<String> {
+        numeric_oid(oid, &self.macros)
     }
 
     /// Lists the definitions of unsupported kinds in the last file.
