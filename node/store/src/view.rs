@@ -68,9 +68,14 @@ impl View {
         self.version.roots.iter().map(TreeDigest::of).collect()
     }
 
+    /// Returns the digest of one tree, or `None` if it does not exist.
+    pub fn tree_digest(&self, tree: TreeId) -> Option<TreeDigest> {
+        let index = self.version.roots.binary_search_by_key(&tree.0, |root| root.tree).ok()?;
+        Some(TreeDigest::of(&self.version.roots[index]))
+    }
+
     /// Returns the number of records in a tree, or 0 if it does not exist.
     pub fn records(&self, tree: TreeId) -> u64 {
-        let index = self.version.roots.binary_search_by_key(&tree.0, |root| root.tree);
-        index.map_or(0, |index| self.version.roots[index].records)
+        self.tree_digest(tree).map_or(0, |digest| digest.records)
     }
 }

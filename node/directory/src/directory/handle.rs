@@ -171,7 +171,7 @@ impl Directory {
     fn republish(&self, version: &Version, txn: WriteTxn, backlog: Backlog) -> Result<(), DirectoryError> {
         let Version { store, view, state } = version;
         let published = Published::new(txn.commit(&label(state.applied))?, backlog);
-        let view = ReadView::new(published, view.config.clone(), view.names.clone(), state);
+        let view = ReadView::new(published, view.config.clone(), view.caches.clone(), state);
         self.0.current.store(Arc::new(Version { store: store.clone(), view, state: state.clone() }));
         Ok(())
     }
@@ -243,7 +243,7 @@ impl Directory {
         let Batch { mut txn, config, state, deltas, .. } = batch;
         let backlog = deltas.finish(&mut txn)?;
         let store = Published::new(txn.commit(&label(state.applied))?, backlog);
-        let view = ReadView::new(store, config, version.view.names.clone(), &state);
+        let view = ReadView::new(store, config, version.view.caches.clone(), &state);
         let load_of = |state: &State| state.load.as_ref().map(|load| load.index);
         let gave_up = load_of(&version.state).is_some() && load_of(&version.state) != load_of(&state);
         let next = Version { store: version.store.clone(), view, state };

@@ -112,6 +112,15 @@ impl Container {
         }
     }
 
+    /// Returns the memory that the container takes on the heap.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Container::Array(values) => values.capacity() * size_of::<u16>(),
+            Container::Bitmap(_) => BITMAP_BYTES,
+            Container::Runs(runs) => runs.capacity() * size_of::<(u16, u16)>(),
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         match self {
             Container::Array(values) => values.is_empty(),

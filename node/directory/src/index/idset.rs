@@ -92,6 +92,15 @@ impl IdSet {
         }
     }
 
+    /// Returns the memory that the set takes on the heap.
+    pub fn bytes(&self) -> usize {
+        match self {
+            IdSet::Empty | IdSet::One(_) => 0,
+            IdSet::List(ids) => ids.capacity() * size_of::<u64>(),
+            IdSet::Chunks(chunks) => chunks.iter().map(|own| size_of_val(own) + own.1.bytes()).sum(),
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         matches!(self, IdSet::Empty)
     }

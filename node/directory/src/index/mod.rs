@@ -5,7 +5,7 @@
 //! * `keys` computes the keys of an entry, with `grams` for substrings.
 //! * `container` and `idset` are sets of ids.
 //! * `record` defines how posting lists are stored. `list_builder` creates them, and `posting`
-//!   reads and updates them.
+//!   reads and updates them. `range_cache` remembers what it has read of wide ranges.
 //! * `maintain` buffers the updates of a batch.
 
 pub mod config;
@@ -18,6 +18,7 @@ pub(crate) mod list_builder;
 pub(crate) mod maintain;
 pub(crate) mod ordered;
 pub(crate) mod posting;
+pub(crate) mod range_cache;
 pub(crate) mod record;
 pub(crate) mod types;
 pub(crate) mod varint;

@@ -4,7 +4,7 @@
 //! removals. Replicas split the log into different batches, and must still end up with the same
 //! records and digests.
 //!
-//! Every function that takes `Records` also sees the backlog of the tree.
+//! Every function that takes `Records` also sees the backlog of the tree, unless it says otherwise.
 
 mod stored;
 mod writer;
@@ -217,7 +217,7 @@ impl KeyRange {
     }
 
     /// Returns the keys in this range whose lists have a backlog, in ascending order.
-    fn changed_keys<'a>(&self, pending: Pending<'a>) -> Vec<&'a [u8]> {
+    pub(super) fn changed_keys<'a>(&self, pending: Pending<'a>) -> Vec<&'a [u8]> {
         let mut keys = pending.keys(self.start(), |key| self.is_past(key));
         keys.retain(|key| self.holds(key));
         keys
@@ -264,6 +264,29 @@ pub fn read_range(
         *keys_left = left;
         union.add(&read(records, tree, key, from)?);
     }
+    add_stored_lists(union, records, (tree, range), &changed, from, keys_left)
+}
+
+/// Works like [`read_range`], but ignores the backlog.
+pub(super) fn read_stored_range(
+    records: &impl Records,
+    tree: TreeId,
+    range: &KeyRange,
+    from: u64,
+    keys_left: &mut u64,
+) -> Result<Option<IdSet>, PostingError> {
+    add_stored_lists(Union::default(), records, (tree, range), &[], from, keys_left)
+}
+
+/// Completes `union` with the stored lists in `range`, except those of the sorted keys `skipped`.
+fn add_stored_lists(
+    mut union: Union,
+    records: &impl Records,
+    (tree, range): (TreeId, &KeyRange),
+    skipped: &[&[u8]],
+    from: u64,
+    keys_left: &mut u64,
+) -> Result<Option<IdSet>, PostingError> {
     let mut cursor = records.scan(tree);
     let mut valid = cursor.seek(range.start())?;
     while valid {
@@ -274,7 +297,7 @@ pub fn read_range(
         }
         let Some(left) = keys_left.checked_sub(1) else { return Ok(None) };
         *keys_left = left;
-        if range.holds(header) && changed.binary_search(&header).is_err() {
+        if range.holds(header) && skipped.binary_search(&header).is_err() {
             match chunk {
                 Some(chunk) if chunk >= chunk_of(from) => union
                     .add_chunk(chunk, Container::decode(cursor.value()).map_err(|error| bad_container(tree, error))?),

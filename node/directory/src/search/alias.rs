@@ -192,7 +192,7 @@ impl ReadView {
             let exact = matches!(plan, Node::All { exact: true });
             return Ok(Candidates { walk: Walk::Ids(ids), exact, in_scope: true });
         }
-        let all = strategy::candidates(&self.store, ROOT_ID, Scope::Subtree, true, plan, pages)?;
+        let all = strategy::candidates(self, ROOT_ID, Scope::Subtree, true, plan, pages)?;
         Ok(Candidates { in_scope: false, ..all })
     }
 

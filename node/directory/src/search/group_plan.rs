@@ -96,10 +96,13 @@ impl GroupPlanner<'_> {
             adjust: None,
         };
         let plan = plan::choose(&planner, &url.filter)?;
-        Ok(match strategy::candidates(view, base, url.scope, false, &plan, Pages { from: 0, paged: false })?.walk {
-            Walk::Ids(ids) => Some(ids.and_not(&IdSet::One(ROOT_ID))),
-            Walk::All => None,
-        })
+        Ok(
+            match strategy::candidates(self.view, base, url.scope, false, &plan, Pages { from: 0, paged: false })?.walk
+            {
+                Walk::Ids(ids) => Some(ids.and_not(&IdSet::One(ROOT_ID))),
+                Walk::All => None,
+            },
+        )
     }
 
     /// Returns the entries that the URLs of `group` select and that the client may read.

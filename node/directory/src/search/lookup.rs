@@ -122,7 +122,7 @@ impl ReadView {
 
     /// Returns the ancestry of entry `id`. The result is cached, so use this only for parents.
     pub(crate) fn ancestry(&self, id: u64) -> Result<Option<LocalAncestry>, DirectoryError> {
-        self.names.ancestry(&self.store, self.naming_generation, id)
+        self.caches.names.ancestry(&self.store, self.naming_generation, id)
     }
 
     /// Returns the DN of entry `id` as stored, or `None` if the entry does not exist.

@@ -64,7 +64,7 @@ impl ReadView {
             _ => self.plan(filter, &filter.resolve_request(&self.config.schema), &self.asker(identity), None)?,
         };
         let pages = Pages { from: 0, paged: false };
-        let candidates = strategy::candidates(&self.store, id, scope, single_suffix, &node, pages)?;
+        let candidates = strategy::candidates(self, id, scope, single_suffix, &node, pages)?;
         Ok(Explanation {
             steps: plan::steps(&node, &self.config.schema),
             candidates: match &candidates.walk {
@@ -140,7 +140,7 @@ impl ReadView {
             };
             let mut candidates = match beyond {
                 Some(beyond) => self.candidates_beyond((base, request.scope), beyond, &plan, pages)?,
-                None => strategy::candidates(&self.store, base, request.scope, single_suffix, &plan, pages)?,
+                None => strategy::candidates(self, base, request.scope, single_suffix, &plan, pages)?,
             };
             if !request.manage_dsa_it {
                 self.add_referrals(&mut candidates)?;

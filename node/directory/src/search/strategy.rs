@@ -3,8 +3,8 @@
 use super::plan::Node;
 use crate::error::DirectoryError;
 use crate::index::idset::IdSet;
+use crate::state::view::ReadView;
 use crate::tree::dit;
-use crate::tree::records::Published;
 use crate::tree::scope::{SUBTREE_LISTED, Scope, children_of, descendants};
 use crate::tree::tables::ROOT_ID;
 
@@ -49,14 +49,14 @@ pub(crate) struct Pages {
 /// Chooses between listing the scope and reading the indexes. `single_suffix` means that the base
 /// is the only suffix, so that its subtree is the whole directory.
 pub(crate) fn candidates(
-    view: &Published,
+    view: &ReadView,
     base: u64,
     scope: Scope,
     single_suffix: bool,
     plan: &Node,
     pages: Pages,
 ) -> Result<Candidates, DirectoryError> {
-    let expected = plan.estimate();
+    let (store, expected) = (&view.store, plan.estimate());
     if *plan == Node::Nothing {
         return Ok(Candidates { walk: Walk::Ids(IdSet::Empty), exact: true, in_scope: true });
     }
@@ -64,14 +64,14 @@ pub(crate) fn candidates(
     let listed = match scope {
         Scope::Base => return Ok(Candidates { walk: Walk::Ids(IdSet::One(base)), exact: is_any, in_scope: true }),
         Scope::OneLevel => {
-            let children = dit::children(view, base)?;
+            let children = dit::children(store, base)?;
             // Every page rebuilds the list, so a paged search has a lower limit.
             let most = if pages.paged { SUBTREE_LISTED as u64 } else { CHILDREN_LISTED };
-            if children <= expected && children <= most { Some(children_of(view, base)?) } else { None }
+            if children <= expected && children <= most { Some(children_of(store, base)?) } else { None }
         }
         Scope::Subtree | Scope::Subordinates if base == ROOT_ID || single_suffix => None,
         Scope::Subtree | Scope::Subordinates if expected > SUBTREE_LISTED as u64 => {
-            let ids = descendants(view, base, SUBTREE_LISTED)?;
+            let ids = descendants(store, base, SUBTREE_LISTED)?;
             ids.map(|mut ids| {
                 if scope == Scope::Subtree {
                     ids.push(base);
@@ -87,7 +87,7 @@ pub(crate) fn candidates(
         return Ok(Candidates { walk: Walk::Ids(IdSet::from_sorted(ids)), exact: is_any, in_scope: true });
     }
     let everything = scope == Scope::Subtree && (base == ROOT_ID || single_suffix);
-    let found = plan.candidates(view, pages.from)?;
+    let found = plan.candidates(store, &view.caches.ranges, pages.from)?;
     let walk = found.ids.map_or(Walk::All, Walk::Ids);
     Ok(Candidates { walk, exact: plan.is_exact() && found.is_whole, in_scope: everything })
 }

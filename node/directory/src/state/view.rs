@@ -6,6 +6,7 @@ use crate::access::{Asker, Identity, Peer};
 use crate::groups::{Groups, Repair};
 use crate::history::History;
 use crate::index::definition::Indexes;
+use crate::index::range_cache::RangeCache;
 use crate::settings::Configuration;
 use crate::settings::Settings;
 use crate::tree::name_cache::NameCache;
@@ -35,8 +36,7 @@ pub struct Content {
     pub(crate) serial: u64,
     pub(crate) store: Published,
     pub(crate) config: Arc<Configuration>,
-    /// The cache of parent DNs, which all versions share.
-    pub(crate) names: Arc<NameCache>,
+    pub(crate) caches: Arc<Caches>,
     /// The number of renames so far. A DN cached under a different generation may be wrong.
     pub(crate) naming_generation: u64,
     /// Time of the last schema change, or 0 before bootstrap.
@@ -52,6 +52,13 @@ pub struct Content {
     pub(crate) repairs: Arc<Vec<Repair>>,
 }
 
+/// The caches that all versions of a store share.
+#[derive(Debug, Default)]
+pub(crate) struct Caches {
+    pub(crate) names: NameCache,
+    pub(crate) ranges: RangeCache,
+}
+
 impl std::ops::Deref for ReadView {
     type Target = Content;
 
@@ -61,12 +68,12 @@ impl std::ops::Deref for ReadView {
 }
 
 impl ReadView {
-    pub(crate) fn new(store: Published, config: Arc<Configuration>, names: Arc<NameCache>, state: &State) -> ReadView {
+    pub(crate) fn new(store: Published, config: Arc<Configuration>, caches: Arc<Caches>, state: &State) -> ReadView {
         let content = Content {
             serial: VERSIONS.fetch_add(1, Ordering::Relaxed),
             store,
             config,
-            names,
+            caches,
             naming_generation: state.renames,
             schema_time_us: state.schema_time_us,
             specials: Specials::default(),

@@ -2,6 +2,7 @@
 
 use crate::index::idset::IdSet;
 use crate::index::posting::{self, KeyRange, Peek, PostingError};
+use crate::index::range_cache::RangeCache;
 use crate::index::record::{Kind, ORDERED_MAX, VALUE_MAX, record_key};
 use crate::index::{maintain, ordered};
 use crate::tree::backlog::{Backlog, Edit, Run};
@@ -173,6 +174,21 @@ fn check_ranges(view: &Published, model: &Model, bound: &[u8]) {
     }
 }
 
+/// Compares `cache`, which has seen earlier versions, with a direct read.
+fn check_cached(view: &Published, cache: &RangeCache) {
+    let range = KeyRange::prefix(Kind::Equality, b"a");
+    let all = posting::read_range(view, TREE, &range, 0, &mut { u64::MAX }).unwrap().unwrap();
+    for (from, keys_max) in [(140_000, 2), (140_000, u64::MAX), (1, u64::MAX), (70_000, 2)] {
+        let Some(found) = cache.read(view, (TREE, &range), from, &mut { keys_max }).unwrap() else {
+            assert_eq!(keys_max, 2);
+            continue;
+        };
+        assert!(all.iter_from(from).all(|id| found.ids.contains(id)));
+        assert!(!found.is_exact || found.ids.iter_from(from).eq(all.iter_from(from)));
+        assert!(found.is_exact || !view.backlog.is_empty());
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
     #[test]
@@ -180,7 +196,7 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let store = store(&folder);
         let (mut model, mut backlog) = (Model::new(), Backlog::default());
-        let values = values();
+        let (values, cache) = (values(), RangeCache::default());
         for (number, step) in steps.into_iter().enumerate() {
             let mut txn = store.begin();
             let (at, add, ids) = match step {
@@ -205,7 +221,8 @@ proptest! {
                 prop_assert_eq!(posting::remove(&mut txn, TREE, &key, &list).unwrap(), gone);
                 own.retain(|id| !ids.contains(id));
             }
-            txn.commit(&number.to_be_bytes()).unwrap();
+            let view = Published::new(txn.commit(&number.to_be_bytes()).unwrap(), backlog.clone());
+            check_cached(&view, &cache);
         }
         check(&Published::new(store.view(), backlog.clone()), &model);
         let mut txn = store.begin();

@@ -20,6 +20,7 @@ mod lists;
 mod model;
 mod needed;
 mod out_of_line;
+mod ranges;
 mod relations;
 mod rename;
 mod search;

@@ -3,6 +3,7 @@
 use super::node::Node;
 use crate::index::idset::{IdSet, Union};
 use crate::index::posting::{self, PostingError};
+use crate::index::range_cache::RangeCache;
 use crate::tree::records::Published;
 use crate::tree::tables::ID2ENTRY;
 
@@ -20,30 +21,30 @@ const IDS_PER_KEY: u64 = 4096;
 /// The state of one execution of a plan.
 struct Reading<'a> {
     view: &'a Published,
+    ranges: &'a RangeCache,
     from: u64,
     keys_left: u64,
-    /// Whether the budget ran out, so that the result may be a superset of the plan's set.
-    was_cut: bool,
+    /// Whether the result may be a superset of the plan's set, as when the budget has run out.
+    is_superset: bool,
 }
 
 /// Candidates of a plan.
 pub(crate) struct Found {
     /// `None` for all entries.
     pub ids: Option<IdSet>,
-    /// Whether the plan ran within its budget. If not, the candidates must be re-tested.
+    /// Whether the ids are exactly the plan's set. If not, the candidates must be re-tested.
     pub is_whole: bool,
 }
 
 impl Node {
-    /// Returns the candidates from id `from` upwards, or a superset if the plan exceeds its
-    /// budget.
+    /// Returns the candidates from id `from` upwards, or a superset of them.
     ///
     /// Chunks below `from` are not read, but the set may still contain some smaller ids.
-    pub(crate) fn candidates(&self, view: &Published, from: u64) -> Result<Found, PostingError> {
+    pub(crate) fn candidates(&self, view: &Published, ranges: &RangeCache, from: u64) -> Result<Found, PostingError> {
         let keys_left = KEY_BUDGET_MIN.max(view.records(ID2ENTRY) / KEY_BUDGET_DIVISOR);
-        let mut reading = Reading { view, from, keys_left, was_cut: false };
+        let mut reading = Reading { view, ranges, from, keys_left, is_superset: false };
         let ids = self.read(&mut reading)?;
-        Ok(Found { ids, is_whole: !reading.was_cut })
+        Ok(Found { ids, is_whole: !reading.is_superset })
     }
 
     fn read(&self, reading: &mut Reading<'_>) -> Result<Option<IdSet>, PostingError> {
@@ -56,7 +57,7 @@ impl Node {
             Node::Key { only: Some(id), .. } => Ok(Some(IdSet::One(*id))),
             Node::Key { tree, key, count, .. } => match reading.keys_left.checked_sub(1 + count / IDS_PER_KEY) {
                 None => {
-                    (reading.keys_left, reading.was_cut) = (0, true);
+                    (reading.keys_left, reading.is_superset) = (0, true);
                     Ok(None)
                 }
                 Some(left) => {
@@ -64,9 +65,15 @@ impl Node {
                     posting::read(view, *tree, key, from).map(Some)
                 }
             },
+            // The search has resumed, so it will probably need this wide range again.
+            Node::Range { tree, range, count, .. } if from > 0 && !count.complete => {
+                let found = reading.ranges.read(view, (*tree, range), from, &mut reading.keys_left)?;
+                reading.is_superset |= !found.as_ref().is_some_and(|found| found.is_exact);
+                Ok(found.map(|found| found.ids))
+            }
             Node::Range { tree, range, .. } => {
                 let found = posting::read_range(view, *tree, range, from, &mut reading.keys_left)?;
-                reading.was_cut |= found.is_none();
+                reading.is_superset |= found.is_none();
                 Ok(found)
             }
             Node::Or { of, .. } => {
@@ -91,16 +98,16 @@ impl Node {
                     if set.is_empty() || set.len() <= DIRECT_TEST_MAX {
                         break;
                     }
-                    let was_cut = std::mem::take(&mut reading.was_cut);
+                    let was_superset = std::mem::take(&mut reading.is_superset);
                     let found = match node {
                         Node::Key { tree, key, only: None, .. } => Some(posting::read_within(view, *tree, key, &set)?),
                         node => node.read(reading)?,
                     };
                     // Subtracting a superset would drop matching entries.
-                    if let (Some(found), false) = (found, reading.was_cut) {
+                    if let (Some(found), false) = (found, reading.is_superset) {
                         set = set.and_not(&found);
                     }
-                    reading.was_cut |= was_cut;
+                    reading.is_superset |= was_superset;
                 }
                 Ok(Some(set))
             }
