@@ -69,7 +69,10 @@ pub fn proxied_authorization(site: &mut Site<'_>) {
     let who = |client: &mut Client, asked| client.with(&[asked], |client| client.extended(extended::WHO_AM_I, None));
     who(&mut client, as_user(&format!("dn:{bob}"))).is(123);
     site.replace(&[], "ann", "authzTo", &[&format!("dn:{bob}"), &format!("dn:{ADMIN_DN}")]).ok();
-    site.replace(&[], "cy", "authzFrom", &["dn:nonsense"]).is(21);
+    // In slapd, these cover nobody.
+    for value in ["dn:nonsense", "dn.subtree:", &format!("ldap:///{}??sub?", site.base)] {
+        site.replace(&[], "cy", "authzFrom", &[value]).is(21);
+    }
     site.replace(&[], "cy", "authzFrom", &[&format!("ldap:///{}??one?(sn=Young)", site.base)]).ok();
     let version_1 = Asked::new(control::PROXIED_AUTHORIZATION_V1, |out| write_v1(out, bob.as_bytes()));
     for (asked, dn) in
@@ -81,8 +84,10 @@ pub fn proxied_authorization(site: &mut Site<'_>) {
     who(&mut site.login("bob"), as_user(&format!("dn:{cy}"))).is(123);
     who(&mut connect(site), as_user(&format!("dn:{cy}"))).is(123);
 
-    site.replace(&[], "cy", "authzFrom", &["*"]).ok();
-    who(&mut site.login("bob"), as_user(&format!("dn:{cy}"))).ok();
+    for everybody in ["dn.regex:.*", "*"] {
+        site.replace(&[], "cy", "authzFrom", &[everybody]).ok();
+        who(&mut site.login("bob"), as_user(&format!("dn:{cy}"))).ok();
+    }
 
     let as_bob = [as_user(&format!("dn:{bob}"))];
     client.with(&as_bob, |client| replace(client, &ann, "mail", &["a@example.net"])).is(50);

@@ -25,7 +25,7 @@ impl<'a> Delegation<'a> {
         let unknown = || "write dn:DN, dn.STYLE:DN, group:DN, u:NAME or ldap:///BASE??SCOPE?FILTER".to_owned();
         match kind.to_ascii_lowercase().split(['.', '/']).next() {
             // Without a filter, slapd lets a URL cover nobody.
-            Some("ldap") if value.matches('?').count() >= 3 => {
+            Some("ldap") if value.split('?').nth(3).is_some_and(|filter| !filter.is_empty()) => {
                 let url = LocalUrl::parse(value).map_err(|why| why.to_string())?;
                 Filter::parse(&url.filter).map_err(|error| error.to_string())?;
                 Ok(Delegation::Search(url))
@@ -40,6 +40,12 @@ impl<'a> Delegation<'a> {
                 let who = read_who(&format!("{kind}={}", rest.trim_start())).ok().flatten().ok_or_else(unknown)?;
                 match &who {
                     Who::Dn(pattern) if pattern.style == Style::Regex => drop(super::name::regex(&pattern.text)?),
+                    // The pattern matches every DN.
+                    Who::Users => {}
+                    // slapd lets such a value cover nobody.
+                    Who::Dn(pattern) if pattern.style != Style::Base && pattern.text.is_empty() => {
+                        return Err(unknown());
+                    }
                     _ => drop(
                         Dn::parse(rest.trim_start())
                             .and_then(|dn| dn.normalize(schema))
