@@ -5,12 +5,14 @@ use std::process::Command;
 use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
-use bindery_tests::client::{Client, Outcome, search};
-use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::client::{Asked, Client, Outcome, search};
+use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
+use bindery_tests::support::{file, single};
 use bindery_wire::control::password_policy::{PasswordPolicyError, PasswordPolicyResponse, PasswordWarning};
 use bindery_wire::extended::PasswordModifyRequest;
 use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ChangeOperation::{Add, Delete, Replace};
+use rustix::process::Signal;
 use serde_json::Value;
 
 const POLICY: &str = "cn=default,dc=example,dc=com";
@@ -184,6 +186,12 @@ fn a_reset_password_must_be_changed_first() {
     ada.search(&everybody).unwrap().outcome.is(50);
     assert_eq!(told(&ada.modify(ADA, &[(Replace, "title", &["x"])]).unwrap().is(50)), reset);
     assert_eq!(told(&ada.extended(extended::WHO_AM_I, None).unwrap().is(50)), reset);
+    // Libraries read these after every bind.
+    for dn in ["", "cn=Subschema"] {
+        assert_eq!(ada.search(&search(dn, "(objectClass=*)").base_only()).unwrap().ok().entries.len(), 1);
+    }
+    ada.search(&search("", "(objectClass=*)")).unwrap().outcome.is(50);
+    ada.search(&search(SUFFIX, "(objectClass=*)").base_only()).unwrap().outcome.is(50);
     // Clients that do not send the control get Netscape's Password Expired control.
     let plain = bind(node, ADA, RIGHT).ok();
     assert_eq!(plain.controls, [(control::PASSWORD_EXPIRED.to_owned(), b"0".to_vec())]);
@@ -198,6 +206,60 @@ fn a_reset_password_must_be_changed_first() {
     ada.modify(ADA, &[(Delete, "userPassword", &["set again"]), (Add, "userPassword", &["mine"])]).unwrap().ok();
     ada.search(&everybody).unwrap().ok();
     bind(node, ADA, "mine").ok();
+}
+
+#[test]
+fn only_a_new_password_ends_a_reset() {
+    const OTHER: &[&str] = &["{SHA}C+7Hteo/D9vJXQ3UfzxbwnXaijM="];
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let mut admin = govern(node, &[("pwdMustChange", &["TRUE"])]);
+    let stored = admin.search(&search(ADA, "(objectClass=*)")).unwrap().ok().entries[0].values("userPassword");
+    let mut ada = Client::bound(node.ldap, ADA, RIGHT).unwrap();
+    let permissive = [Asked::flag(control::PERMISSIVE_MODIFY)];
+    for (changes, code) in [
+        (&[(Replace, "userPassword;lang-en", &[][..])][..], 16),
+        (&[(Delete, "userPassword", OTHER)], 16),
+        (&[(Add, "userPassword", OTHER), (Delete, "userPassword", OTHER)], 16),
+        (&[(Add, "userPassword", &[&stored[0]])], 19),
+    ] {
+        ada.with(&permissive, |ada| ada.modify(ADA, changes)).is(code);
+        assert_eq!(account(node, ADA)["state"], "must change", "{changes:?}");
+    }
+    // These passwords only look like hashes.
+    ada.modify(ADA, &[(Replace, "userPassword", &["{my}first"])]).unwrap().ok();
+    ada.modify(ADA, &[(Delete, "userPassword", &["{my}first"]), (Add, "userPassword", &["{my}next"])]).unwrap().ok();
+    bind(node, ADA, "{my}next").ok();
+    assert_eq!(account(node, ADA)["state"], "ok");
+
+    // Without a policy, she may add a hash for another program.
+    node.admin_ok(&["config", "unset", "password.policy"]);
+    node.admin_ok(&["config", "set", "password.last_success", "3600"]);
+    ada.modify(ADA, &[(Add, "userPassword", &["{NT}00ff"])]).unwrap().ok();
+    admin.compare(ADA, "userPassword", "{NT}00ff").unwrap().is(6);
+}
+
+#[test]
+fn a_lock_stops_the_writes_on_a_node_that_has_not_applied_it() {
+    let cluster = ProcessCluster::three();
+    let mut admin = govern(&cluster.nodes[0], &[]);
+    let rules = "access to attrs=userPassword by anonymous auth\naccess to * by self write";
+    cluster.nodes[0].admin_ok(&["access", "set", "--force", &file(&cluster.nodes[0], "rules", rules)]);
+    for _ in 0..3 {
+        admin.modify(ADA, &[(Replace, "nsAccountLock", &[])]).unwrap().ok();
+        let leader = cluster.leader();
+        let (leader, follower) = (&cluster.nodes[leader], &cluster.nodes[(leader + 1) % 3]);
+        let mut ada = Client::bound(follower.ldap, ADA, RIGHT).unwrap();
+        ada.modify(ADA, &[(Replace, "title", &["before"])]).unwrap().ok();
+        admin = Client::admin(leader.ldap).unwrap();
+        signal(follower.pid(), Signal::STOP);
+        admin.modify(ADA, &[(Replace, "nsAccountLock", &["TRUE"])]).unwrap().ok();
+        std::thread::scope(|scope| {
+            scope.spawn(|| ada.modify(ADA, &[(Replace, "title", &["after"])]).unwrap().is(50));
+            std::thread::sleep(Duration::from_millis(50));
+            signal(follower.pid(), Signal::CONT);
+        });
+    }
 }
 
 #[test]

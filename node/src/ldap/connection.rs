@@ -335,9 +335,14 @@ impl Connection {
         Ok(())
     }
 
+    /// Returns whether the client's rights may depend on an account that can be locked.
+    pub(super) fn has_account(&self) -> bool {
+        self.is_proxy() || matches!(self.identity, Identity::User { .. })
+    }
+
     /// Works like [`Self::require_active`] on the latest version of this node.
     pub(super) fn require_active_now(&mut self) -> Result<(), Answer> {
-        if !self.is_proxy() && !matches!(self.identity, Identity::User { .. }) {
+        if !self.has_account() {
             return Ok(());
         }
         self.require_active(&self.server.reads.latest())

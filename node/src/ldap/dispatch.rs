@@ -90,7 +90,9 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
         Err(_) if matches!(message.request, Request::Unbind) => return Step::Unbind,
         Err(answer) => return refuse(connection, &message, &answer, false),
     };
-    if connection.must_change && !op::password::changes_password(&connection.server.reads.latest(), &message.request) {
+    if connection.must_change
+        && !op::password::is_allowed_after_reset(&connection.server.reads.latest(), &message.request)
+    {
         return refuse(connection, &message, &Answer::change_password_first(), controls.password_policy);
     }
     connection.session.push_str(&controls.rare().session);

@@ -4,7 +4,7 @@
 //! removals. Replicas split the log into different batches, and must still end up with the same
 //! records and digests.
 //!
-//! Every function that takes `Records` also sees the backlog of the tree, unless it says otherwise.
+//! Unless it says otherwise, a function that takes `Records` also sees the backlog of the tree.
 
 mod stored;
 mod writer;

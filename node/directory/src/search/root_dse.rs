@@ -66,6 +66,11 @@ impl ReadView {
         self.made_entry("", &entry, filter, &selection, types_only, identity, sink)
     }
 
+    /// Returns whether `dn` names the root DSE or the subschema subentry.
+    pub fn is_server_entry(&self, dn: &str) -> bool {
+        dn.is_empty() || Name::parse(dn, self.schema()).and_then(|name| self.is_subschema(&name)).unwrap_or(false)
+    }
+
     /// Returns whether `name` is the DN of the subschema subentry.
     pub(crate) fn is_subschema(&self, name: &Name) -> Result<bool, OpError> {
         Ok(name.norm.rdns().len() == 1 && name.norm == Name::parse(SUBSCHEMA_DN, &self.config.schema)?.norm)

@@ -5,9 +5,9 @@ use bindery_directory::op::{account, add, modify};
 use bindery_directory::password_policy::{Account, PasswordPolicy, PasswordRefusal, QualityCheck};
 use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, OpErrorKind, ReadView, Screen};
 use bindery_model::dn::Dn;
-use bindery_model::password;
+use bindery_model::password::{self, Scheme, Verdict};
 use bindery_wire::oid::extended::PASSWORD_MODIFY;
-use bindery_wire::request::Request;
+use bindery_wire::request::{Request, Scope};
 
 use super::login::{Proof, try_password};
 use super::request::description_text;
@@ -18,11 +18,14 @@ use crate::ldap::transaction::Earlier;
 use crate::limits;
 
 /// Returns whether the request is allowed while the client must change its password (section
-/// 8.1.2.2 of the draft).
-pub fn changes_password(view: &ReadView, request: &Request<'_>) -> bool {
+/// 8.1.2.2 of the draft). Some libraries read the root DSE and the schema after every bind.
+pub fn is_allowed_after_reset(view: &ReadView, request: &Request<'_>) -> bool {
     match request {
         Request::Bind(_) | Request::Unbind | Request::Abandon(_) => true,
         Request::Extended(request) => request.name == PASSWORD_MODIFY.as_bytes(),
+        Request::Search(request) => {
+            request.scope == Scope::BaseObject && str::from_utf8(request.base).is_ok_and(|dn| view.is_server_entry(dn))
+        }
         Request::Modify(request) => {
             let mut changes = request.changes.iter();
             changes.all(|change| is_password(view, &description_text(change.modification.description)))
@@ -205,6 +208,7 @@ async fn judge_steps(
         // the log.
         return Ok(view.require_known(&request.dn, &connection.identity)?);
     };
+    let by_owner = is_owner(connection, &target);
     let (mut new, mut old_given) = (Vec::new(), false);
     let mut count = target.passwords.len();
     for (kind, name, values) in &mut request.changes {
@@ -217,6 +221,10 @@ async fn judge_steps(
             ChangeKind::Delete => count.saturating_sub(values.len()),
             ChangeKind::Add | ChangeKind::Increment => count + values.len(),
         };
+        // Beside a usable password, an unknown scheme may be meant for another program.
+        if by_owner && (count == 1 || *kind == ChangeKind::Delete) {
+            values.iter_mut().filter(|value| !target.passwords.contains(value)).for_each(mark_if_clear);
+        }
         if *kind != ChangeKind::Delete {
             check_stored(connection, values, count)?;
             new.extend(values.iter().cloned());
@@ -232,7 +240,48 @@ async fn judge_steps(
             }
         }
     }
-    judge_new(connection, view, &target, &new, old_given, false).await
+    judge_new(connection, view, &target, &new, old_given, false).await?;
+    let has_policy = target.account.as_ref().is_some_and(|account| account.policy_id.is_some());
+    if by_owner && has_policy { require_removal(view, request, &target.passwords) } else { Ok(()) }
+}
+
+fn is_owner(connection: &Connection, target: &BindTarget) -> bool {
+    let Identity::User { id, .. } = &target.identity else { return false };
+    matches!(&connection.identity, Identity::User { id: own, .. } if own == id)
+}
+
+/// Marks a password such as `{my}secret` as cleartext. It only looks like a hash, and its owner
+/// could never log in with it as one.
+fn mark_if_clear(value: &mut Vec<u8>) {
+    if password::defect(value) == Some(Verdict::UnknownScheme) && password::remote_name(value).is_none() {
+        *value = Scheme::ClearText.hash(value, [0; 16]);
+    }
+}
+
+/// Fails if the request would keep all `stored` passwords. Apply takes any modify of the attribute
+/// for a new password, so the owner could otherwise end a reset or an expiry without choosing one.
+fn require_removal(view: &ReadView, request: &modify::ModifyRequest, stored: &[Vec<u8>]) -> Result<(), Answer> {
+    let plain = view.schema().attribute_id(b"userPassword");
+    let mut changes =
+        request.changes.iter().filter(|(_, name, _)| view.schema().attribute_id(name.as_bytes()) == plain);
+    let removes = changes.any(|(kind, _, values)| match kind {
+        ChangeKind::Replace => true,
+        ChangeKind::Delete => values.is_empty() || values.iter().any(|value| stored.contains(value)),
+        ChangeKind::Add | ChangeKind::Increment => false,
+    });
+    // Apply ignores subtypes.
+    let is_counted =
+        |name: &str| view.schema().attribute_id(name.split(';').next().unwrap_or_default().as_bytes()) == plain;
+    let mut counted = request.changes.iter().filter(|(_, name, _)| is_counted(name)).peekable();
+    if removes || stored.is_empty() || counted.peek().is_none() {
+        return Ok(());
+    }
+    let only_adds = counted.all(|(kind, _, values)| *kind != ChangeKind::Delete && !values.is_empty());
+    Err(if only_adds { PasswordRefusal::MoreThanOne.into() } else { no_such_password().into() })
+}
+
+fn no_such_password() -> OpError {
+    OpError::new(OpErrorKind::NoSuchAttribute, "the entry does not have this password")
 }
 
 /// Returns the stored values that match an old password. Fails if there are none, so that a
@@ -243,13 +292,12 @@ async fn stored_old(
     target: &BindTarget,
     clear: &[u8],
 ) -> Result<Vec<Vec<u8>>, Answer> {
-    let missing = || OpError::new(OpErrorKind::NoSuchAttribute, "the entry does not have this password");
     if connection.identity != Identity::Admin
         && !try_password(connection, name, Some(target), Proof::Password(clear), PasswordEvent::Confirmed)
             .await?
             .admitted
     {
-        return Err(if target.account.is_some() { Answer::wrong_old_password() } else { missing().into() });
+        return Err(if target.account.is_some() { Answer::wrong_old_password() } else { no_such_password().into() });
     }
     let mut matching = Vec::new();
     for value in &target.passwords {
@@ -257,7 +305,7 @@ async fn stored_old(
             matching.push(value.clone());
         }
     }
-    if matching.is_empty() { Err(missing().into()) } else { Ok(matching) }
+    if matching.is_empty() { Err(no_such_password().into()) } else { Ok(matching) }
 }
 
 /// Checks new passwords, as the client sent them, against the policy of `target`. An empty `new`
@@ -275,7 +323,7 @@ pub(super) async fn judge_new(
         return Ok(());
     }
     let Identity::User { id, dn } = &target.identity else { return Ok(()) };
-    let by_owner = matches!(&connection.identity, Identity::User { id: own, .. } if own == id);
+    let by_owner = is_owner(connection, target);
     if by_owner && new.iter().any(|own| password::remote_name(own).is_some()) {
         // The owner could then guess at the password of any account on the other server, also
         // if one is configured only later.

@@ -79,6 +79,9 @@ async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i
 
 /// Returns the whole reply, which also says which update was refused, and its log index.
 async fn replicate(connection: &mut Connection, command: Command) -> Result<(Reply, u64), Answer> {
+    if connection.has_account() {
+        connection.catch_up().await?;
+    }
     let command = sign(connection, command)?;
     let writes = &connection.server.writes;
     writes.require_free_space(&command)?;

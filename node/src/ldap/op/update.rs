@@ -2,7 +2,8 @@
 //! others would accept.
 //!
 //! A write is prepared on the local state without a read barrier, because apply checks it again.
-//! Nothing checks a refusal again, so only a refusal pays for the barrier.
+//! Nothing checks a refusal again, so a refusal pays for the barrier. So does every write by an
+//! account, because apply does not check whether that is locked.
 
 use bindery_directory::command::Command;
 use bindery_wire::request::{AddRequest, DeleteRequest, ModifyDnRequest, ModifyRequest};
@@ -26,8 +27,8 @@ pub enum Update<'a> {
 impl Update<'_> {
     /// Builds the command. Tries again if this node refused it on a state that proves outdated.
     pub async fn prepare(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
-        // These must run only once, because a wrong old password counts as a failed login.
-        if self.changes_password(connection) {
+        // A change of password must run only once: a wrong old one counts as a failed login.
+        if connection.has_account() || self.changes_password(connection) {
             connection.catch_up().await?;
             return self.attempt(connection, controls).await;
         }
