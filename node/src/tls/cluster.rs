@@ -13,6 +13,7 @@ use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier}
 use tokio_rustls::server::TlsStream;
 
 use super::reload::Reloading;
+use super::revocation::serial_of;
 use crate::config::tls::ClusterTlsFiles;
 use crate::host::secrets;
 
@@ -25,6 +26,7 @@ struct State {
     /// The identity in this node's certificate.
     own: Identity,
     expires_unix_s: i64,
+    serial: String,
 }
 
 pub struct ClusterTls(Reloading<State>);
@@ -46,6 +48,11 @@ impl ClusterTls {
         self.0.current().expires_unix_s
     }
 
+    /// Returns the serial number of the certificate in use.
+    pub fn serial(&self) -> String {
+        self.0.current().serial.clone()
+    }
+
     /// Performs the server's side of the handshake. A client certificate, if present, must belong
     /// to a node, administrator or viewer of this cluster.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
@@ -59,18 +66,17 @@ impl ClusterTls {
         Ok(stream)
     }
 
-    /// Connects to the node at `address`. If `name` is given, the node's certificate must match
-    /// it.
+    /// Connects to the node at `address`. If there are `names`, its certificate must have one.
     pub async fn connect(
         &self,
         address: &str,
-        name: Option<&str>,
+        names: &[String],
     ) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
         let state = self.0.current();
         let accept = |found: &Identity| {
             check_cluster(found, &state.own)?;
-            match name {
-                Some(name) if name != found.name => {
+            match names.first() {
+                Some(name) if !names.contains(&found.name) => {
                     Err(format!("the peer's certificate belongs to {:?}, not {name:?}", found.name))
                 }
                 _ => Ok(()),
@@ -106,6 +112,7 @@ fn make(files: &ClusterTlsFiles, name: &str) -> Result<State, TlsError> {
         .check(&pair.chain, true)
         .map_err(|why| of_certificate(format!("{why} (cluster.tls.ca is {})", files.ca.display())))?;
     let expires_unix_s = expiry_unix_s(&pair.chain[0]).map_err(of_certificate)?;
+    let serial = serial_of(&pair.chain[0]).unwrap_or_default();
     let unusable =
         |error: &dyn std::fmt::Display| of_certificate(format!("{error} (with the key {})", files.key.display()));
 
@@ -125,5 +132,5 @@ fn make(files: &ClusterTlsFiles, name: &str) -> Result<State, TlsError> {
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
     let client = ClientTls::new(&authorities, Some(pair)).map_err(|error| unusable(&error))?;
-    Ok(State { server: Arc::new(server), client, own, expires_unix_s })
+    Ok(State { server: Arc::new(server), client, own, expires_unix_s, serial })
 }

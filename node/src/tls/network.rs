@@ -56,11 +56,11 @@ pub struct NodeNetwork {
     names: Arc<Names>,
 }
 
-/// Maps an address to the name of the node expected there.
+/// Maps an address to the names of the nodes expected there.
 struct Names {
     configured: Vec<Peer>,
-    /// Set once Raft runs. Its membership overrides the configuration, because nodes move and
-    /// join.
+    /// Set once Raft runs. Either its membership or the configuration can be outdated, because
+    /// nodes move and join.
     cluster: OnceLock<Cluster>,
 }
 
@@ -70,11 +70,16 @@ impl Names {
         members.into_iter().map(|member| Peer { name: member.name, address: member.address }).collect()
     }
 
-    fn at(&self, address: &str) -> Option<String> {
+    fn at(&self, address: &str) -> Vec<String> {
         // Another node may have taken the address of a removed one.
         let is_removed = |peer: &Peer| self.cluster.get().is_some_and(|cluster| cluster.has_removed(&peer.name));
         let configured = self.configured.iter().filter(|peer| !is_removed(peer));
-        self.members().iter().chain(configured).find(|peer| peer.address == address).map(|peer| peer.name.clone())
+        self.members()
+            .iter()
+            .chain(configured)
+            .filter(|peer| peer.address == address)
+            .map(|peer| peer.name.clone())
+            .collect()
     }
 }
 
@@ -107,7 +112,7 @@ impl NodeNetwork {
         tls: Arc<ClusterTls>,
         address: String,
     ) -> io::Result<TokioIo<Severable<TlsStream<TcpStream>>>> {
-        let stream = tls.connect(&address, self.names.at(&address).as_deref()).await?;
+        let stream = tls.connect(&address, &self.names.at(&address)).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let presented = certificate.and_then(Presented::of).ok_or(io::ErrorKind::InvalidData)?;
         self.revocations.check(&presented).map_err(io::Error::other)?;
