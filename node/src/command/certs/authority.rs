@@ -240,7 +240,13 @@ impl Authority {
     /// due for renewal.
     pub fn has_valid_certificate(&self, dir: &Path, names: &Names) -> bool {
         let Ok(present) = show::read(&dir.join("tls.crt")) else { return false };
-        dir.join("tls.key").is_file()
+        let key = dir.join("tls.key");
+        // A key that its owner has encrypted, or has hidden from this user, may well be right.
+        let is_foreign = bindery_ctl::tls::private_key(&key).is_ok()
+            && bindery_ctl::tls::KeyPair::read(&dir.join("tls.crt"), &key).is_err();
+        key.is_file()
+            && !is_foreign
+            && dir.join("ca.crt").is_file()
             && present.identity.as_ref() == Ok(&names.identity)
             && names.dns.iter().all(|name| present.dns.contains(name))
             && names.addresses.iter().all(|address| present.addresses.contains(address))
@@ -296,6 +302,22 @@ mod tests {
         let mut other = Names::new(identity("node2"), "").unwrap();
         other.keep(&present);
         assert_eq!(other.dns, ["node2", "localhost"]);
+    }
+
+    #[test]
+    fn a_folder_with_the_wrong_key_or_without_the_ca_is_not_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let authority = Authority::open_or_create(folder.path(), Some("paper")).unwrap();
+        let identity = Identity { cluster: "paper".into(), role: Role::Node, name: "node1".into() };
+        let names = Names::new(identity, "").unwrap();
+        let [first, second] = ["first", "second"].map(|name| folder.path().join(name));
+        for dir in [&first, &second] {
+            authority.issue(dir, &names, 365, &Owner::new(None)).unwrap();
+            assert!(authority.has_valid_certificate(dir, &names));
+        }
+        std::fs::copy(second.join("tls.key"), first.join("tls.key")).unwrap();
+        std::fs::remove_file(second.join("ca.crt")).unwrap();
+        assert!(!authority.has_valid_certificate(&first, &names) && !authority.has_valid_certificate(&second, &names));
     }
 
     #[test]
