@@ -56,6 +56,9 @@ pub enum RunError {
         #[source]
         source: DirectoryError,
     },
+    /// The store has data, but nothing says which cluster it is from.
+    #[error("{data} has a store, but its folder \"raft\" is missing, so it may be from another cluster: move \"store\" away too, and the node copies the data from its peers", data = .0.display())]
+    OrphanedStore(PathBuf),
     /// The seal of the data directory cannot be read.
     #[error("cannot check the data directory's seal: {0}")]
     Seal(#[source] std::io::Error),
@@ -235,13 +238,16 @@ async fn open_directory(
     raft: &Options,
     fetcher: &Arc<Fetcher>,
 ) -> Result<(Directory, Arc<DirectoryMachine>), RunError> {
+    // A slip in a relative path, or a stray character, starts an empty directory.
+    tracing::info!("data in {:?}", std::path::absolute(&config.data).as_ref().unwrap_or(&config.data));
     let folder = config.data.join("store");
+    let has_peers = config.peers.iter().any(|peer| peer.name != config.name);
     let open = || -> Result<_, DirectoryError> {
         let directory = Directory::open(Arc::new(OsFiles), &folder, directory_options(config))?;
         Ok((directory.clone(), Arc::new(DirectoryMachine::new(directory, fetcher.clone())?)))
     };
     let opened = match open() {
-        Err(error) if error.is_damage() && config.peers.iter().any(|peer| peer.name != config.name) => {
+        Err(error) if error.is_damage() && has_peers => {
             tracing::error!(%error, "the store is damaged: replacing it with another node's copy; check the disk");
             if let Err(error) = repair::replace_store(config, directory_options(config), raft, fetcher.clone()).await {
                 tracing::error!(%error, "the store could not be replaced");
@@ -250,7 +256,12 @@ async fn open_directory(
         }
         opened => opened,
     };
-    opened.map_err(|source| RunError::Directory { folder, source })
+    let (directory, machine) = opened.map_err(|source| RunError::Directory { folder, source })?;
+    // The log would continue a history that this store may not share.
+    if has_peers && directory.view().applied_index() > 0 && !data_dir::has_raft_state(&config.data) {
+        return Err(RunError::OrphanedStore(config.data.clone()));
+    }
+    Ok((directory, machine))
 }
 
 /// Returns [`raft_options`], with the disk history from the seal and a hook that renews the seal.

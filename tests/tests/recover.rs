@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ProcessCluster, SUFFIX, binary};
+use bindery_tests::support::eventually;
 
 #[test]
 fn the_last_of_three_nodes_makes_a_new_cluster_with_everything_in_its_log() {
@@ -16,8 +17,9 @@ fn the_last_of_three_nodes_makes_a_new_cluster_with_everything_in_its_log() {
         client.add_person(SUFFIX, &format!("p{i}")).expect("answer").ok();
     }
     cluster.equal_dumps();
-    // Kill all nodes, so that none writes a final checkpoint.
-    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    // Only the first node writes a final checkpoint.
+    cluster.nodes[0].stop();
+    cluster.nodes[1..].iter_mut().for_each(|node| node.kill());
     let recover = |flags: &[&str]| {
         let config = cluster.nodes[2].directory.join("bindery.toml");
         Command::new(binary()).arg("recover").args(flags).arg("--config").arg(config).output().expect("bindery runs")
@@ -37,6 +39,11 @@ fn the_last_of_three_nodes_makes_a_new_cluster_with_everything_in_its_log() {
     client.add_person(SUFFIX, "new").expect("answer").ok();
 
     // The other nodes' data belongs to the old cluster. They can join once they are wiped.
+    // A store alone would continue the wrong history.
+    std::fs::remove_dir_all(cluster.nodes[0].data().join("raft")).expect("removed");
+    cluster.nodes[0].start();
+    eventually(&cluster.nodes[0], |node| node.output().contains("may be from another cluster"));
+    cluster.nodes[0].kill();
     for i in 0..2 {
         cluster.nodes[i].wipe();
         cluster.nodes[i].start();

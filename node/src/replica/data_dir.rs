@@ -39,6 +39,14 @@ pub fn restore_was_interrupted(data: &Path) -> bool {
     restore_marker(data).exists()
 }
 
+/// Returns false if the folder of the log and the node's identity is missing or empty.
+pub fn has_raft_state(data: &Path) -> bool {
+    match std::fs::read_dir(data.join("raft")) {
+        Ok(mut files) => files.next().is_some(),
+        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
