@@ -87,6 +87,7 @@ fn nodes_are_added_promoted_replaced_and_removed_by_one_command_each() {
     assert!(votes(&now, "node5") && !now.iter().any(|(name, _)| name == "node2"), "{now:?}");
     // The command is idempotent.
     cluster.nodes[0].admin_ok(&["member", "replace", "node2", "node5", &address]);
+    fails(&cluster.nodes[0].admin(&["member", "replace", "nod3", "node5", &address]), "nod3 is not a member");
 
     // The leader can be removed too.
     let leader = cluster.leader();
@@ -245,6 +246,37 @@ fn a_new_node_can_take_the_address_of_a_removed_one() {
     cluster.nodes[2].start();
     add(&cluster.nodes[0], &cluster.nodes[2], &[]);
     wait_for(&cluster, "node3 votes", |members| members.contains(&("node3".to_owned(), true)));
+}
+
+#[test]
+fn nodes_with_tls_can_exchange_their_addresses() {
+    let mut cluster = ProcessCluster::start(with_tls());
+    Client::admin(cluster.nodes[0].ldap).expect("a ready node").add_suffix().expect("a connection").ok();
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    let before: Vec<_> = cluster.nodes.iter().map(|node| node.grpc).collect();
+    for (at, node) in cluster.nodes.iter_mut().enumerate() {
+        node.grpc = before[(at + 1) % 3];
+        edit_config(node, |text| text.replace(&before[at].to_string(), &node.grpc.to_string()));
+    }
+    (0..3).for_each(|at| set_peers(&cluster, at, &[0, 1, 2]));
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.wait_ready(Duration::from_secs(60));
+    for node in &cluster.nodes {
+        Client::admin(node.ldap).expect("a ready node").add_person(SUFFIX, &node.name).expect("a connection").ok();
+    }
+}
+
+#[test]
+fn peers_that_have_formed_clusters_of_their_own_are_reported() {
+    let mut cluster = first_of(ClusterOptions::default(), &[&[1]]);
+    cluster.nodes[1].start();
+    cluster.nodes[0].stop();
+    set_peers(&cluster, 0, &[0, 1, 2]);
+    cluster.nodes[0].start();
+    cluster.wait_ready(Duration::from_secs(60));
+    let health = cluster.nodes[0].admin(&["healthcheck"]);
+    assert!(text(&health).contains("lists nodes of another cluster: node2"), "{}", text(&health));
+    assert_eq!(health.status.code(), Some(2));
 }
 
 /// Starts the first node as a cluster of its own. The others get the peer `lists`, in their order.

@@ -157,6 +157,7 @@ fn u131_a_revoked_certificate_is_refused_at_once_on_all_nodes() {
     first.admin_ok(&["leader", "transfer", "--to", "node1"]);
     first.admin_ok(&["certs", "revoke", "--serial", &serial(&cluster, "node3")]);
     eventually(&cluster.nodes[2], |node| answers(node, "/ready?write", 503, "no leader"));
+    fails(&first.admin(&["certs", "revoke", "--serial", &serial(&cluster, "node2")]), "would lose its quorum");
     Client::admin(first.ldap).unwrap().add_person(SUFFIX, "later").unwrap().ok();
     assert_eq!(found(&cluster.nodes[2], "(uid=later)"), Some(0));
     succeeds(&bindery(&["certs", "renew", "--all"]).arg(cluster.certificates()).output().unwrap(), "");

@@ -130,6 +130,7 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
         }
         MemberAction::Replace { old, name, address } => {
             let request = ReplaceMemberRequest { old: old.clone(), name: name.clone(), address };
+            let before = connection.read(StatusRequest { local: true, activity: false }, Client::get_status).await?;
             // The call lasts until the new node has fetched the whole directory.
             connection.change_without_timeout(request, Client::replace_member).await.map_err(|error| match error {
                 CtlError::Unknown(why) => {
@@ -137,6 +138,14 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
                 }
                 error => error,
             })?;
+            // If both have voted, the cluster has one voter less.
+            let voters: Vec<_> = before.nodes.iter().filter(|node| node.voter).map(|node| &node.name).collect();
+            if voters.contains(&&old)
+                && voters.contains(&&name)
+                && let Some(advice) = even_voters(voters.len() - 1)
+            {
+                output::note(&format!("note: {advice}"));
+            }
             match format {
                 Format::Json => output::json(&serde_json::json!({ "name": name, "removed": old })),
                 Format::Table => output::line(&format!("{name} has replaced {old}")),

@@ -97,8 +97,10 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
     }
     let Some(leaving) = find(cluster, &old) else {
         // An earlier run of this command may have completed the replacement.
+        let view = shared.parts.reads.reach_quorum().await.unwrap_or_else(|_| shared.parts.directory.view());
+        let was_removed = view.settings().value(&format!("{REMOVED_NODE}{old}")).is_some();
         return match find(cluster, &name) {
-            Some(member) if member.address == address => Ok(reply(cluster, member.id)),
+            Some(member) if was_removed && member.address == address => Ok(reply(cluster, member.id)),
             _ => Err(Status::not_found(format!("{old} is not a member; see bindery member list"))),
         };
     };

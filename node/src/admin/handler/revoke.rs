@@ -1,9 +1,10 @@
 //! `Revoke`: changes and lists the certificates that all nodes refuse.
 
 use bindery_ctl::tls::valid_name;
-use bindery_proto::admin::{RevokeReply, RevokeRequest};
+use bindery_proto::admin::{RevokeReply, RevokeRequest, StatusRequest};
 use tonic::Status;
 
+use super::status;
 use crate::admin::shared::Shared;
 use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL, normal_serial};
 
@@ -39,10 +40,33 @@ pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeRep
         let why = format!("the list holds at most {REVOKED_MAX} entries: take expired certificates off it with --undo");
         return Err(Status::failed_precondition(why));
     }
+    if !undo && flags.iter().any(|flag| flag.starts_with(REVOKED_SERIAL)) {
+        require_quorum_without(shared, &flags).await?;
+    }
     for flag in flags {
         shared.set_flag(flag, !undo).await?;
     }
     Ok(list(shared))
+}
+
+/// Fails if the voters that keep their certificates would be no majority. The revocation could
+/// then not even be undone.
+async fn require_quorum_without(shared: &Shared, flags: &[String]) -> Result<(), Status> {
+    let (status, before) = (status::gather(shared, StatusRequest::default()).await, list(shared));
+    let voters = status.nodes.iter().filter(|node| node.voter);
+    let working = voters.clone().filter(|node| node.reachable && !before.serials.contains(&node.certificate_serial));
+    let (lost, kept): (Vec<_>, Vec<_>) =
+        working.partition(|node| flags.contains(&format!("{REVOKED_SERIAL}{}", node.certificate_serial)));
+    // A single node has no peers that could refuse it.
+    match lost.first() {
+        Some(node) if status.nodes.len() > 1 && kept.len() * 2 <= voters.count() => {
+            Err(Status::failed_precondition(format!(
+                "{} still uses this certificate, and the cluster would lose its quorum: give it a new one first",
+                node.name
+            )))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn list(shared: &Shared) -> RevokeReply {

@@ -81,6 +81,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status.certificates = expiries
         .map(|expiry| CertificateStatus { purpose: expiry.purpose.to_owned(), expires_s: expiry.unix_s })
         .collect();
+    status.certificate_serial = parts.certificates.cluster.as_ref().map(|tls| tls.serial()).unwrap_or_default();
     status.ready = read_obstacles(&parts.cluster, &parts.directory, &parts.reads).is_empty();
     status.connections = Some(parts.activity.open_connections());
     status.connections_limit = Some(parts.connections_max);
@@ -137,10 +138,11 @@ pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
     let status = shared.parts.cluster.status();
     let own = own(shared, activity);
     let others: Vec<&MemberStatus> = status.members.iter().filter(|member| Some(member.id) != status.node_id).collect();
-    let mut nodes = if local {
-        others.iter().map(|member| convert::member(member)).collect()
+    let (mut nodes, outsiders) = if local {
+        (others.iter().map(|member| convert::member(member)).collect(), Vec::new())
     } else {
-        join_all(others.iter().map(|member| report(shared, member, &own.cluster_id, activity))).await
+        let reports = join_all(others.iter().map(|member| report(shared, member, &own.cluster_id, activity)));
+        tokio::join!(reports, outsiders(shared, &status.members))
     };
     nodes.push(own);
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
@@ -152,10 +154,25 @@ pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
         commit: nodes.iter().filter_map(|node| node.commit).max(),
         changing: status.joint,
         nodes,
+        outsiders,
         last_backup_s: last_backup::last_s(&shared.parts.directory.view()),
         feature_level: shared.parts.directory.feature_level(),
         warnings: Vec::new(),
     }
+}
+
+/// Returns the reports of the configured peers that are not `members`, and have not been removed.
+async fn outsiders(shared: &Shared, members: &[MemberStatus]) -> Vec<NodeStatus> {
+    let parts = &shared.parts;
+    let is_known = |name: &str| {
+        name == parts.config.name || members.iter().any(|own| own.name == name) || parts.cluster.has_removed(name)
+    };
+    let peers = parts.config.peers.iter().filter(|peer| !is_known(&peer.name));
+    let reports = peers.map(|peer| async move {
+        let report = tokio::time::timeout(REPORT_TIMEOUT, ask(shared, &peer.address, false)).await;
+        report.ok()?.ok().filter(|node| node.name == peer.name)
+    });
+    join_all(reports).await.into_iter().flatten().collect()
 }
 
 /// Returns what the node at `address` reports about itself. The caller must set a timeout.

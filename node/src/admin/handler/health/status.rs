@@ -40,6 +40,7 @@ pub fn of_status(status: &StatusReply, local: bool, now_s: u64) -> Vec<HealthFin
     let mut findings = vec![leader(status), backup(status, now_s)];
     if !local {
         findings.extend([members(status), versions(status), features(status)]);
+        findings.extend(split(status));
     }
     for node in status.nodes.iter().filter(|node| node.reachable) {
         findings.extend([serving(status, node), lag(status, node)]);
@@ -59,9 +60,33 @@ fn leader(status: &StatusReply) -> HealthFinding {
         return ok("leader", "", format!("{} leads in term {}", status.leader, status.term));
     }
     let what = "there is no leader: writes fail, reads show the last applied state".to_owned();
-    let remedy =
-        "start the nodes that are down: more than half of the voters must reach each other and be ready to vote";
+    let voters = status.nodes.iter().filter(|node| node.voter);
+    let emptied = voters.clone().filter(|node| node.reachable && node.id.is_none()).count();
+    let remedy = if emptied > 0 && emptied * 2 >= voters.count() {
+        "half or more of the voters have an empty data directory: give them their data back, or see \"bindery recover\""
+    } else {
+        "start the nodes that are down: more than half of the voters must reach each other and be ready to vote"
+    };
     finding("leader", "", HealthLevel::Critical, what, remedy)
+}
+
+/// Reports nodes that are meant to form one cluster, but accept writes independently.
+fn split(status: &StatusReply) -> Option<HealthFinding> {
+    let names = |is_meant: &dyn Fn(&NodeStatus) -> bool| {
+        let all = status.nodes.iter().chain(&status.outsiders);
+        all.filter(|node| is_meant(node)).map(|node| node.name.as_str()).collect::<Vec<_>>()
+    };
+    let foreign = names(&|node| !node.cluster_id.is_empty() && node.cluster_id != status.cluster_id);
+    let leaders = names(&|node| node.role() == Role::Leader);
+    let what = if !foreign.is_empty() && !status.cluster_id.is_empty() {
+        format!("cluster.peers of {} lists nodes of another cluster: {}", status.answered_by, foreign.join(", "))
+    } else if leaders.len() > 1 {
+        format!("{} each act as the leader", leaders.join(" and "))
+    } else {
+        return None;
+    };
+    let remedy = "if this lasts, each side takes writes that the other never sees: dump the side that you give up, and restart its nodes with empty data directories";
+    Some(finding("split", "", HealthLevel::Critical, what, remedy))
 }
 
 fn members(status: &StatusReply) -> HealthFinding {
@@ -353,6 +378,29 @@ mod tests {
         assert_eq!(found(ends(10)), one("certificates", "b", Warning));
         assert_eq!(found(ends(-1)), one("certificates", "b", Critical));
         assert_eq!(found(|status| status.nodes[0].trouble = "x".into()), one("serving", "a", Warning));
+    }
+
+    #[test]
+    fn nodes_that_write_independently_are_critical() {
+        let with_outsider = |cluster_id: &str, role: Role| {
+            found(|status| {
+                (status.cluster_id, status.nodes[0].role) = ("ours".into(), Role::Leader.into());
+                status.outsiders = vec![NodeStatus { cluster_id: cluster_id.into(), role: role.into(), ..node("d") }];
+            })
+        };
+        assert_eq!(with_outsider("", Role::Joining), []);
+        assert_eq!(with_outsider("ours", Role::Learner), []);
+        assert_eq!(with_outsider("ours", Role::Leader), one("split", "", HealthLevel::Critical));
+        assert_eq!(with_outsider("theirs", Role::Follower), one("split", "", HealthLevel::Critical));
+    }
+
+    #[test]
+    fn a_majority_without_data_needs_a_recovery() {
+        for (with_data, needs_recovery) in [(1, true), (2, false)] {
+            let mut status = StatusReply { leader: String::new(), ..healthy() };
+            status.nodes.iter_mut().take(with_data).for_each(|node| node.id = Some(1));
+            assert_eq!(leader(&status).remedy.contains("bindery recover"), needs_recovery);
+        }
     }
 
     #[test]
