@@ -5,8 +5,9 @@
 //! * `keys` computes the keys of an entry, with `grams` for substrings.
 //! * `container` and `idset` are sets of ids.
 //! * `record` defines how posting lists are stored. `list_builder` creates them, and `posting`
-//!   reads and updates them. `range_cache` remembers what it has read of wide ranges.
+//!   reads and updates them.
 //! * `maintain` buffers the updates of a batch.
+//! * `range_cache` and `scope_cache` keep sets that searches would read again, both in `recent`.
 
 pub mod config;
 pub(crate) mod container;
@@ -19,7 +20,9 @@ pub(crate) mod maintain;
 pub(crate) mod ordered;
 pub(crate) mod posting;
 pub(crate) mod range_cache;
+mod recent;
 pub(crate) mod record;
+pub(crate) mod scope_cache;
 pub(crate) mod types;
 pub(crate) mod varint;
 

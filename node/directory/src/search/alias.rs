@@ -5,7 +5,7 @@
 
 use super::candidate::Parent;
 use super::plan::Node;
-use super::strategy::{self, Candidates, Pages, Walk};
+use super::strategy::{self, Candidates, Walk};
 use crate::access::{Asker, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::index::idset::IdSet;
@@ -184,7 +184,7 @@ impl ReadView {
         (base, scope): (u64, Scope),
         beyond: &Beyond,
         plan: &Node,
-        pages: Pages,
+        from: u64,
     ) -> Result<Candidates, DirectoryError> {
         if plan.estimate() > SUBTREE_LISTED as u64
             && let Some(ids) = self.listed(base, scope, beyond)?
@@ -192,7 +192,7 @@ impl ReadView {
             let exact = matches!(plan, Node::All { exact: true });
             return Ok(Candidates { walk: Walk::Ids(ids), exact, in_scope: true });
         }
-        let all = strategy::candidates(self, ROOT_ID, Scope::Subtree, true, plan, pages)?;
+        let all = strategy::candidates(self, ROOT_ID, Scope::Subtree, true, plan, from)?;
         Ok(Candidates { in_scope: false, ..all })
     }
 

@@ -2,7 +2,7 @@
 
 use super::plan::{self, Node, Planner};
 use super::request::PlanMemo;
-use super::strategy::{self, Pages, Walk};
+use super::strategy::{self, Walk};
 use crate::access::{Asker, Rights};
 use crate::error::DirectoryError;
 use crate::groups::{Groups, MemberUrl};
@@ -96,13 +96,10 @@ impl GroupPlanner<'_> {
             adjust: None,
         };
         let plan = plan::choose(&planner, &url.filter)?;
-        Ok(
-            match strategy::candidates(self.view, base, url.scope, false, &plan, Pages { from: 0, paged: false })?.walk
-            {
-                Walk::Ids(ids) => Some(ids.and_not(&IdSet::One(ROOT_ID))),
-                Walk::All => None,
-            },
-        )
+        Ok(match strategy::candidates(self.view, base, url.scope, false, &plan, 0)?.walk {
+            Walk::Ids(ids) => Some(ids.and_not(&IdSet::One(ROOT_ID))),
+            Walk::All => None,
+        })
     }
 
     /// Returns the entries that the URLs of `group` select and that the client may read.

@@ -7,7 +7,7 @@ use super::lookup::no_rights;
 use super::plan::{self, Explanation, NamedEntry, Node, Planner};
 use super::request::PlanMemo;
 use super::request::SearchRequest;
-use super::strategy::{self, Candidates, Pages, Walk};
+use super::strategy::{self, Candidates, Walk};
 use crate::access::{self, Asker, Identity, Rights};
 use crate::error::{DirectoryError, OpError};
 use crate::index::idset::IdSet;
@@ -15,7 +15,7 @@ use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
 use crate::tree::records::Published;
-use crate::tree::scope::Scope;
+use crate::tree::scope::{SUBTREE_LISTED, Scope};
 use crate::tree::tables::ROOT_ID;
 use crate::tree::virtuals::Virtual;
 use bindery_model::dn::{Dn, Rdn};
@@ -61,10 +61,12 @@ impl ReadView {
         let single_suffix = id == ROOT_ID || self.is_single_suffix(&name);
         let node = match scope {
             Scope::Base => Node::All { exact: false },
-            _ => self.plan(filter, &filter.resolve_request(&self.config.schema), &self.asker(identity), None)?,
+            _ => {
+                let resolved = filter.resolve_request(&self.config.schema);
+                self.plan((filter, &resolved), (id, scope, single_suffix), &self.asker(identity), None)?
+            }
         };
-        let pages = Pages { from: 0, paged: false };
-        let candidates = strategy::candidates(self, id, scope, single_suffix, &node, pages)?;
+        let candidates = strategy::candidates(self, id, scope, single_suffix, &node, 0)?;
         Ok(Explanation {
             steps: plan::steps(&node, &self.config.schema),
             candidates: match &candidates.walk {
@@ -75,10 +77,11 @@ impl ReadView {
         })
     }
 
-    pub(crate) fn plan(
+    /// `scope` has the arguments of [`strategy::scope_ids`].
+    fn plan(
         &self,
-        filter: &Filter,
-        resolved: &ResolvedFilter,
+        (filter, resolved): (&Filter, &ResolvedFilter),
+        scope: (u64, Scope, bool),
         asker: &Asker<'_, Published>,
         memo: Option<&PlanMemo>,
     ) -> Result<Node, DirectoryError> {
@@ -118,14 +121,20 @@ impl ReadView {
         let planner = Planner { adjust: Some(&adjust), ..planner };
         // A login filter names one person and a large group. Then the person is simply tested.
         let without_members = plan::choose(&planner, resolved)?;
-        if without_members.estimate() <= TESTED_RATHER_THAN_LISTED {
+        let mut candidates = without_members.estimate();
+        if candidates > TESTED_RATHER_THAN_LISTED
+            && let Some(ids) = strategy::scope_ids(self, scope, candidates.min(SUBTREE_LISTED as u64), false)?
+        {
+            candidates = candidates.min(ids.len());
+        }
+        if candidates <= TESTED_RATHER_THAN_LISTED {
             return Ok(without_members);
         }
-        budget.set(without_members.estimate().min(MEMBERS_LISTED_MAX));
+        budget.set(candidates.min(MEMBERS_LISTED_MAX));
         plan::choose(&planner, resolved)
     }
 
-    /// Plans the filter, and returns the candidates from id `pages.from` upwards.
+    /// Plans the filter, and returns the candidates that remain to be examined.
     pub(super) fn planned_candidates(
         &self,
         request: &SearchRequest<'_>,
@@ -133,30 +142,27 @@ impl ReadView {
         (base, single_suffix): (u64, bool),
         beyond: Option<&Beyond>,
     ) -> Result<Candidates, DirectoryError> {
-        let find = |pages| {
+        let find = |from| {
             let plan = match request.scope {
                 Scope::Base => Node::All { exact: false },
-                _ => self.plan(request.filter, filter, asker, request.memo)?,
+                _ => self.plan((request.filter, filter), (base, request.scope, single_suffix), asker, request.memo)?,
             };
             let mut candidates = match beyond {
-                Some(beyond) => self.candidates_beyond((base, request.scope), beyond, &plan, pages)?,
-                None => strategy::candidates(self, base, request.scope, single_suffix, &plan, pages)?,
+                Some(beyond) => self.candidates_beyond((base, request.scope), beyond, &plan, from)?,
+                None => strategy::candidates(self, base, request.scope, single_suffix, &plan, from)?,
             };
             if !request.manage_dsa_it {
                 self.add_referrals(&mut candidates)?;
             }
             Ok::<_, DirectoryError>(candidates)
         };
-        let all = || match find(Pages { from: 0, paged: false })?.walk {
+        let all = || match find(0)?.walk {
             Walk::Ids(ids) => Ok(Some(Arc::new(ids))),
             Walk::All => Ok(None),
         };
         match request.memo.map(|memo| memo.candidates(all)).transpose()?.flatten() {
             Some(kept) => Ok(Candidates::untested(kept.map_or(Walk::All, |ids| Walk::Ids(IdSet::clone(&ids))))),
-            None => {
-                let paged = request.page_size.is_some() || request.resume_after.is_some();
-                find(Pages { from: request.first_id(), paged })
-            }
+            None => find(request.first_id()),
         }
     }
 

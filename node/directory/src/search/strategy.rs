@@ -3,13 +3,16 @@
 use super::plan::Node;
 use crate::error::DirectoryError;
 use crate::index::idset::IdSet;
+use crate::index::scope_cache::Below;
 use crate::state::view::ReadView;
-use crate::tree::dit;
-use crate::tree::scope::{SUBTREE_LISTED, Scope, children_of, descendants};
-use crate::tree::tables::ROOT_ID;
+use crate::tree::scope::{SUBTREE_LISTED, Scope};
+use crate::tree::tables::{ID2ENTRY, ROOT_ID};
 
-/// The maximum number of children that a one-level search lists in memory, at 8 bytes each.
+/// Up to this many candidates are tested for scope, without a look at its size.
+const SCOPE_TESTED_MAX: u64 = 16;
+/// The largest scopes that a search lists. That takes a few milliseconds, and cannot yield.
 const CHILDREN_LISTED: u64 = 131_072;
+const DESCENDANTS_LISTED: u64 = 65_536;
 
 /// The entries to examine.
 #[derive(Debug)]
@@ -37,57 +40,55 @@ impl Candidates {
     }
 }
 
-/// The part of the results that the caller wants.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Pages {
-    /// The smallest id to return.
-    pub(crate) from: u64,
-    /// Whether the search is paged or resumed.
-    pub(crate) paged: bool,
-}
-
-/// Chooses between listing the scope and reading the indexes. `single_suffix` means that the base
-/// is the only suffix, so that its subtree is the whole directory.
+/// Reads the indexes for the ids from `from` upwards, within the scope if that is worth listing.
+/// `single_suffix` means that the base is the only suffix, so that its subtree is the whole
+/// directory.
 pub(crate) fn candidates(
     view: &ReadView,
     base: u64,
     scope: Scope,
     single_suffix: bool,
     plan: &Node,
-    pages: Pages,
+    from: u64,
 ) -> Result<Candidates, DirectoryError> {
-    let (store, expected) = (&view.store, plan.estimate());
     if *plan == Node::Nothing {
         return Ok(Candidates { walk: Walk::Ids(IdSet::Empty), exact: true, in_scope: true });
     }
-    let is_any = matches!(plan, Node::All { exact: true });
-    let listed = match scope {
-        Scope::Base => return Ok(Candidates { walk: Walk::Ids(IdSet::One(base)), exact: is_any, in_scope: true }),
-        Scope::OneLevel => {
-            let children = dit::children(store, base)?;
-            // Every page rebuilds the list, so a paged search has a lower limit.
-            let most = if pages.paged { SUBTREE_LISTED as u64 } else { CHILDREN_LISTED };
-            if children <= expected && children <= most { Some(children_of(store, base)?) } else { None }
-        }
-        Scope::Subtree | Scope::Subordinates if base == ROOT_ID || single_suffix => None,
-        Scope::Subtree | Scope::Subordinates if expected > SUBTREE_LISTED as u64 => {
-            let ids = descendants(store, base, SUBTREE_LISTED)?;
-            ids.map(|mut ids| {
-                if scope == Scope::Subtree {
-                    ids.push(base);
-                }
-                ids
-            })
-        }
-        Scope::Subtree | Scope::Subordinates => None,
-    };
-    if let Some(mut ids) = listed {
-        ids.sort_unstable();
-        ids.dedup();
-        return Ok(Candidates { walk: Walk::Ids(IdSet::from_sorted(ids)), exact: is_any, in_scope: true });
+    if scope == Scope::Base {
+        let exact = matches!(plan, Node::All { exact: true });
+        return Ok(Candidates { walk: Walk::Ids(IdSet::One(base)), exact, in_scope: true });
     }
-    let everything = scope == Scope::Subtree && (base == ROOT_ID || single_suffix);
-    let found = plan.candidates(store, &view.caches.ranges, pages.from)?;
+    let (store, ranges, expected) = (&view.store, &view.caches.ranges, plan.estimate());
+    let listed = match expected > SCOPE_TESTED_MAX {
+        true => scope_ids(view, (base, scope, single_suffix), expected, from > 0)?,
+        false => None,
+    };
+    let in_scope = listed.is_some() || scope == Scope::Subtree && (base == ROOT_ID || single_suffix);
+    let found = match listed {
+        Some(ids) => plan.candidates_within(store, ranges, from, ids)?,
+        None => plan.candidates(store, ranges, from)?,
+    };
     let walk = found.ids.map_or(Walk::All, Walk::Ids);
-    Ok(Candidates { walk, exact: plan.is_exact() && found.is_whole, in_scope: everything })
+    Ok(Candidates { walk, exact: plan.is_exact() && found.is_whole, in_scope })
+}
+
+/// Returns the entries in a scope other than the base alone, unless listing them would take longer
+/// than testing the `expected` candidates.
+pub(super) fn scope_ids(
+    view: &ReadView,
+    (base, scope, single_suffix): (u64, Scope, bool),
+    expected: u64,
+    has_resumed: bool,
+) -> Result<Option<IdSet>, DirectoryError> {
+    let (below, most) = match scope {
+        Scope::OneLevel => (Below::Children(base), CHILDREN_LISTED),
+        _ if base == ROOT_ID || single_suffix => return Ok(None),
+        _ => (Below::Descendants(base), DESCENDANTS_LISTED),
+    };
+    // While entries come and go, every page would list them again. And most candidates lie in a
+    // scope that has most entries, so testing them wastes little.
+    let worthwhile = if has_resumed { 0 } else { view.store.records(ID2ENTRY) / 2 };
+    let most = worthwhile.clamp(SUBTREE_LISTED as u64, most).min(expected);
+    let ids = view.caches.scopes.list(&view.store, below, most)?;
+    Ok(if scope == Scope::Subtree { ids.map(|ids| ids.or(&IdSet::One(base))) } else { ids })
 }

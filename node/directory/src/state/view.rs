@@ -7,6 +7,7 @@ use crate::groups::{Groups, Repair};
 use crate::history::History;
 use crate::index::definition::Indexes;
 use crate::index::range_cache::RangeCache;
+use crate::index::scope_cache::ScopeCache;
 use crate::settings::Configuration;
 use crate::settings::Settings;
 use crate::tree::name_cache::NameCache;
@@ -57,6 +58,7 @@ pub struct Content {
 pub(crate) struct Caches {
     pub(crate) names: NameCache,
     pub(crate) ranges: RangeCache,
+    pub(crate) scopes: ScopeCache,
 }
 
 impl std::ops::Deref for ReadView {

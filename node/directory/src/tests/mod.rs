@@ -23,6 +23,7 @@ mod out_of_line;
 mod ranges;
 mod relations;
 mod rename;
+mod scopes;
 mod search;
 mod session;
 mod snapshot;

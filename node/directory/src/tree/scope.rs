@@ -83,7 +83,23 @@ pub(crate) fn descendants(records: &impl Records, base: u64, most: usize) -> Res
         if out.len() > most {
             return Ok(None);
         }
-        open.extend_from_slice(&out[start..]);
+        let parents = parents_among(records, out[start..].to_vec())?;
+        open.extend(out[start..].iter().filter(|id| parents.binary_search(id).is_ok()));
     }
     Ok(Some(out))
+}
+
+/// Returns those of `ids` that have children, in ascending order. Names are ordered by their
+/// parent, so one lookup passes all leaves up to the next entry with children.
+fn parents_among(records: &impl Records, mut ids: Vec<u64>) -> Result<Vec<u64>, DirectoryError> {
+    ids.sort_unstable();
+    let (mut parents, mut rest, mut cursor) = (Vec::new(), &ids[..], records.scan(DN));
+    while let Some(&first) = rest.first()
+        && cursor.seek(&tables::dn_prefix(first))?
+    {
+        let skipped = rest.partition_point(|id| tables::dn_prefix(*id)[..] <= *cursor.key());
+        parents.extend(rest[..skipped].last().filter(|id| cursor.key().starts_with(&tables::dn_prefix(**id))));
+        rest = &rest[skipped.max(1)..];
+    }
+    Ok(parents)
 }

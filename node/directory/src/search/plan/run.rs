@@ -36,15 +36,36 @@ pub(crate) struct Found {
     pub is_whole: bool,
 }
 
+fn key_budget(view: &Published) -> u64 {
+    KEY_BUDGET_MIN.max(view.records(ID2ENTRY) / KEY_BUDGET_DIVISOR)
+}
+
 impl Node {
     /// Returns the candidates from id `from` upwards, or a superset of them.
     ///
     /// Chunks below `from` are not read, but the set may still contain some smaller ids.
     pub(crate) fn candidates(&self, view: &Published, ranges: &RangeCache, from: u64) -> Result<Found, PostingError> {
-        let keys_left = KEY_BUDGET_MIN.max(view.records(ID2ENTRY) / KEY_BUDGET_DIVISOR);
-        let mut reading = Reading { view, ranges, from, keys_left, is_superset: false };
+        let mut reading = Reading { view, ranges, from, keys_left: key_budget(view), is_superset: false };
         let ids = self.read(&mut reading)?;
         Ok(Found { ids, is_whole: !reading.is_superset })
+    }
+
+    /// Works like [`Node::candidates`] for the entries in `scope`. Reads no more keys than there
+    /// are entries to test.
+    pub(crate) fn candidates_within(
+        &self,
+        view: &Published,
+        ranges: &RangeCache,
+        from: u64,
+        scope: IdSet,
+    ) -> Result<Found, PostingError> {
+        if scope.len() <= DIRECT_TEST_MAX {
+            return Ok(Found { ids: Some(scope), is_whole: matches!(self, Node::All { .. }) });
+        }
+        let mut reading =
+            Reading { view, ranges, from, keys_left: scope.len().min(key_budget(view)), is_superset: false };
+        let ids = self.read_within(&mut reading, scope)?;
+        Ok(Found { ids: Some(ids), is_whole: !reading.is_superset })
     }
 
     fn read(&self, reading: &mut Reading<'_>) -> Result<Option<IdSet>, PostingError> {
