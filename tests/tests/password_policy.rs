@@ -226,17 +226,16 @@ fn only_a_new_password_ends_a_reset() {
         ada.with(&permissive, |ada| ada.modify(ADA, changes)).is(code);
         assert_eq!(account(node, ADA)["state"], "must change", "{changes:?}");
     }
-    // These passwords only look like hashes.
-    ada.modify(ADA, &[(Replace, "userPassword", &["{my}first"])]).unwrap().ok();
-    ada.modify(ADA, &[(Delete, "userPassword", &["{my}first"]), (Add, "userPassword", &["{my}next"])]).unwrap().ok();
-    bind(node, ADA, "{my}next").ok();
+    ada.modify(ADA, &[(Replace, "userPassword;binary", &["{CLEARTEXT}{my}own"])]).unwrap().ok();
+    bind(node, ADA, "{my}own").ok();
     assert_eq!(account(node, ADA)["state"], "ok");
 
-    // Without a policy, she may add a hash for another program.
+    // Without a policy, she may add a second password. With one, she may still delete it.
     node.admin_ok(&["config", "unset", "password.policy"]);
     node.admin_ok(&["config", "set", "password.last_success", "3600"]);
-    ada.modify(ADA, &[(Add, "userPassword", &["{NT}00ff"])]).unwrap().ok();
-    admin.compare(ADA, "userPassword", "{NT}00ff").unwrap().is(6);
+    ada.modify(ADA, &[(Add, "userPassword;x-old", OTHER)]).unwrap().ok();
+    node.admin_ok(&["config", "set", "password.policy", POLICY]);
+    ada.modify(ADA, &[(Delete, "userPassword;x-old", &[])]).unwrap().ok();
 }
 
 #[test]

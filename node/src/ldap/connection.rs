@@ -336,8 +336,14 @@ impl Connection {
     }
 
     /// Returns whether the client's rights may depend on an account that can be locked.
-    pub(super) fn has_account(&self) -> bool {
+    fn has_account(&self) -> bool {
         self.is_proxy() || matches!(self.identity, Identity::User { .. })
+    }
+
+    /// Returns whether a write must wait for the barrier, because the client's account may have
+    /// been locked. With local reads, even a login may miss that.
+    pub(super) fn must_confirm_account(&self) -> bool {
+        self.has_account() && self.server.reads.level() != ReadLevel::Local
     }
 
     /// Works like [`Self::require_active`] on the latest version of this node.

@@ -5,7 +5,7 @@ use bindery_directory::op::{account, add, modify};
 use bindery_directory::password_policy::{Account, PasswordPolicy, PasswordRefusal, QualityCheck};
 use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, OpErrorKind, ReadView, Screen};
 use bindery_model::dn::Dn;
-use bindery_model::password::{self, Scheme, Verdict};
+use bindery_model::password;
 use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::{Request, Scope};
 
@@ -208,7 +208,6 @@ async fn judge_steps(
         // the log.
         return Ok(view.require_known(&request.dn, &connection.identity)?);
     };
-    let by_owner = is_owner(connection, &target);
     let (mut new, mut old_given) = (Vec::new(), false);
     let mut count = target.passwords.len();
     for (kind, name, values) in &mut request.changes {
@@ -221,10 +220,6 @@ async fn judge_steps(
             ChangeKind::Delete => count.saturating_sub(values.len()),
             ChangeKind::Add | ChangeKind::Increment => count + values.len(),
         };
-        // Beside a usable password, an unknown scheme may be meant for another program.
-        if by_owner && (count == 1 || *kind == ChangeKind::Delete) {
-            values.iter_mut().filter(|value| !target.passwords.contains(value)).for_each(mark_if_clear);
-        }
         if *kind != ChangeKind::Delete {
             check_stored(connection, values, count)?;
             new.extend(values.iter().cloned());
@@ -242,7 +237,10 @@ async fn judge_steps(
     }
     judge_new(connection, view, &target, &new, old_given, false).await?;
     let has_policy = target.account.as_ref().is_some_and(|account| account.policy_id.is_some());
-    if by_owner && has_policy { require_removal(view, request, &target.passwords) } else { Ok(()) }
+    if has_policy && is_owner(connection, &target) && !target.passwords.is_empty() {
+        require_removal(view, request)?;
+    }
+    Ok(())
 }
 
 fn is_owner(connection: &Connection, target: &BindTarget) -> bool {
@@ -250,33 +248,22 @@ fn is_owner(connection: &Connection, target: &BindTarget) -> bool {
     matches!(&connection.identity, Identity::User { id: own, .. } if own == id)
 }
 
-/// Marks a password such as `{my}secret` as cleartext. It only looks like a hash, and its owner
-/// could never log in with it as one.
-fn mark_if_clear(value: &mut Vec<u8>) {
-    if password::defect(value) == Some(Verdict::UnknownScheme) && password::remote_name(value).is_none() {
-        *value = Scheme::ClearText.hash(value, [0; 16]);
-    }
-}
-
-/// Fails if the request would keep all `stored` passwords. Apply takes any modify of the attribute
+/// Fails if the request would keep all stored passwords. Apply takes any modify of the attribute
 /// for a new password, so the owner could otherwise end a reset or an expiry without choosing one.
-fn require_removal(view: &ReadView, request: &modify::ModifyRequest, stored: &[Vec<u8>]) -> Result<(), Answer> {
-    let plain = view.schema().attribute_id(b"userPassword");
-    let mut changes =
-        request.changes.iter().filter(|(_, name, _)| view.schema().attribute_id(name.as_bytes()) == plain);
-    let removes = changes.any(|(kind, _, values)| match kind {
-        ChangeKind::Replace => true,
-        ChangeKind::Delete => values.is_empty() || values.iter().any(|value| stored.contains(value)),
+fn require_removal(view: &ReadView, request: &modify::ModifyRequest) -> Result<(), Answer> {
+    // Apply ignores subtypes.
+    let id = |name: &str| view.schema().attribute_id(name.split(';').next().unwrap_or_default().as_bytes());
+    let changes = || request.changes.iter().filter(|(_, name, _)| id(name) == id("userPassword"));
+    let holds = |name: &str, value: &[u8]| view.compare(&request.dn, name, value, &Identity::Admin).ok();
+    let removes = changes().any(|(kind, name, values)| match kind {
+        ChangeKind::Delete if !values.is_empty() => values.iter().any(|value| holds(name, value) == Some(true)),
+        ChangeKind::Delete | ChangeKind::Replace => holds(name, b"").is_some(),
         ChangeKind::Add | ChangeKind::Increment => false,
     });
-    // Apply ignores subtypes.
-    let is_counted =
-        |name: &str| view.schema().attribute_id(name.split(';').next().unwrap_or_default().as_bytes()) == plain;
-    let mut counted = request.changes.iter().filter(|(_, name, _)| is_counted(name)).peekable();
-    if removes || stored.is_empty() || counted.peek().is_none() {
+    if removes || changes().next().is_none() {
         return Ok(());
     }
-    let only_adds = counted.all(|(kind, _, values)| *kind != ChangeKind::Delete && !values.is_empty());
+    let only_adds = changes().all(|(kind, _, values)| *kind != ChangeKind::Delete && !values.is_empty());
     Err(if only_adds { PasswordRefusal::MoreThanOne.into() } else { no_such_password().into() })
 }
 

@@ -79,7 +79,7 @@ async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i
 
 /// Returns the whole reply, which also says which update was refused, and its log index.
 async fn replicate(connection: &mut Connection, command: Command) -> Result<(Reply, u64), Answer> {
-    if connection.has_account() {
+    if connection.must_confirm_account() {
         connection.catch_up().await?;
     }
     let command = sign(connection, command)?;

@@ -27,8 +27,10 @@ pub enum Update<'a> {
 impl Update<'_> {
     /// Builds the command. Tries again if this node refused it on a state that proves outdated.
     pub async fn prepare(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
+        // A transaction confirms the account once, when it commits.
+        let confirms = controls.rare().transaction.is_none() && connection.must_confirm_account();
         // A change of password must run only once: a wrong old one counts as a failed login.
-        if connection.has_account() || self.changes_password(connection) {
+        if confirms || self.changes_password(connection) {
             connection.catch_up().await?;
             return self.attempt(connection, controls).await;
         }
