@@ -268,15 +268,24 @@ fn nodes_with_tls_can_exchange_their_addresses() {
 
 #[test]
 fn peers_that_have_formed_clusters_of_their_own_are_reported() {
-    let mut cluster = first_of(ClusterOptions::default(), &[&[1]]);
+    let mut cluster = first_of(ClusterOptions::default(), &[&[1], &[0, 2]]);
     cluster.nodes[1].start();
     cluster.nodes[0].stop();
     set_peers(&cluster, 0, &[0, 1, 2]);
     cluster.nodes[0].start();
     cluster.wait_ready(Duration::from_secs(60));
     let health = cluster.nodes[0].admin(&["healthcheck"]);
-    assert!(text(&health).contains("lists nodes of another cluster: node2"), "{}", text(&health));
+    assert!(text(&health).contains("belong to another cluster: node2"), "{}", text(&health));
     assert_eq!(health.status.code(), Some(2));
+
+    // A member does the same after it has lost its disk.
+    cluster.nodes[2].start();
+    wait_for(&cluster, "node3 has joined", |members| members.len() == 2);
+    cluster.nodes[2].kill();
+    cluster.nodes[2].wipe();
+    set_peers(&cluster, 2, &[2]);
+    cluster.nodes[2].start();
+    eventually(&cluster.nodes[0], |node| text(&node.admin(&["healthcheck"])).contains("another cluster: node3, node2"));
 }
 
 /// Starts the first node as a cluster of its own. The others get the peer `lists`, in their order.

@@ -344,6 +344,7 @@ mod tests {
             last_backup_s: None,
             feature_level: 1,
             warnings: Vec::new(),
+            outsiders: Vec::new(),
             nodes: vec![
                 NodeStatus {
                     name: "node1".into(),

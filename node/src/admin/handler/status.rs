@@ -5,7 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bindery_directory::command::FEATURE_LEVEL;
 use bindery_proto::admin::peer_client::PeerClient;
 use bindery_proto::admin::{
-    Activity, CertificateStatus, NodeStatus, OperationActivity, ReportRequest, SearchShape, StatusReply, StatusRequest,
+    Activity, CertificateStatus, NodeStatus, OperationActivity, ReportRequest, Role, SearchShape, StatusReply,
+    StatusRequest,
 };
 use bindery_raft::{MemberStatus, Network};
 use futures_util::future::join_all;
@@ -21,6 +22,9 @@ use crate::replica::{clock, last_backup, repair, seed};
 
 /// A node that does not answer within this time is shown as unreachable.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Nodes answer at different moments, so a change of leader can look like two leaders. It is over
+/// after this time.
+const HANDOVER_WAIT: Duration = Duration::from_millis(500);
 /// Reported by a node that cannot confirm its reads.
 const NO_QUORUM: &str = "no quorum is reachable: reads show the last applied state, writes fail";
 /// Reported by a node whose directory has no suffix yet.
@@ -134,6 +138,15 @@ pub fn now_s() -> u64 {
 /// Returns the status of the cluster, without health warnings. Queries the other members unless
 /// `request.local` is set.
 pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
+    let reply = gather_once(shared, request).await;
+    if reply.nodes.iter().chain(&reply.outsiders).filter(|node| node.role() == Role::Leader).count() < 2 {
+        return reply;
+    }
+    tokio::time::sleep(HANDOVER_WAIT).await;
+    gather_once(shared, request).await
+}
+
+async fn gather_once(shared: &Shared, request: StatusRequest) -> StatusReply {
     let StatusRequest { local, activity } = request;
     let status = shared.parts.cluster.status();
     let own = own(shared, activity);
@@ -189,10 +202,10 @@ async fn report(shared: &Shared, member: &MemberStatus, cluster_id: &str, activi
     let trouble = match tokio::time::timeout(REPORT_TIMEOUT, ask(shared, &member.address, activity)).await {
         // Older versions do not report a cluster ID.
         Ok(Ok(report)) if !report.cluster_id.is_empty() && report.cluster_id != cluster_id => {
-            format!(
-                "the node at {} ({}) belongs to another cluster, {}",
-                member.address, report.name, report.cluster_id
-            )
+            let (address, name, other) = (&member.address, report.name, report.cluster_id);
+            let trouble = format!("the node at {address} ({name}) belongs to another cluster, {other}");
+            let cluster_id = if name == member.name { other } else { String::new() };
+            return NodeStatus { trouble, cluster_id, ..known };
         }
         Ok(Ok(report)) if report.name == member.name => {
             return NodeStatus { voter: known.voter, replica: known.replica, matched: known.matched, ..report };

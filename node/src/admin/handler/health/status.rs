@@ -79,7 +79,7 @@ fn split(status: &StatusReply) -> Option<HealthFinding> {
     let foreign = names(&|node| !node.cluster_id.is_empty() && node.cluster_id != status.cluster_id);
     let leaders = names(&|node| node.role() == Role::Leader);
     let what = if !foreign.is_empty() && !status.cluster_id.is_empty() {
-        format!("cluster.peers of {} lists nodes of another cluster: {}", status.answered_by, foreign.join(", "))
+        format!("peers of {} belong to another cluster: {}", status.answered_by, foreign.join(", "))
     } else if leaders.len() > 1 {
         format!("{} each act as the leader", leaders.join(" and "))
     } else {
