@@ -234,6 +234,12 @@ impl<'a, R: Records> Groups<'a, R> {
         Ok(Some(members))
     }
 
+    /// Returns whether `group` is of a kind that lists its members by uid.
+    pub(crate) fn lists_uids(&self, group: u64) -> Result<bool, DirectoryError> {
+        let mut kinds = self.source.rules.kinds.iter().filter(|kind| kind.link == Link::Uid);
+        kinds.try_fold(false, |found, kind| Ok(found || self.is_of_kind(group, kind)?))
+    }
+
     /// Returns the entry whose normalised DN is `key`.
     pub(crate) fn find(&self, key: &[u8]) -> Result<Option<u64>, DirectoryError> {
         let Some(name) = NormDn::from_key(key) else { return Ok(None) };

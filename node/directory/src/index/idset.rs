@@ -54,6 +54,13 @@ impl IdSet {
         }
     }
 
+    /// Creates a set from ids in any order, which may repeat.
+    pub fn from_unsorted(mut ids: Vec<u64>) -> IdSet {
+        ids.sort_unstable();
+        ids.dedup();
+        IdSet::from_sorted(ids)
+    }
+
     pub(crate) fn from_chunks(chunks: Vec<(u64, Container)>) -> IdSet {
         let chunks: Vec<_> = chunks.into_iter().filter(|(_, set)| !set.is_empty()).collect();
         let count: usize = chunks.iter().map(|(_, set)| set.len()).sum();
@@ -292,9 +299,7 @@ impl Union {
     /// Returns the union of everything that was added.
     pub fn finish(mut self) -> IdSet {
         if self.chunks.is_empty() {
-            self.loose.sort_unstable();
-            self.loose.dedup();
-            return IdSet::from_sorted(self.loose);
+            return IdSet::from_unsorted(self.loose);
         }
         self.fold();
         let shrunk = |set| if matches!(set, Container::Bitmap(_)) { set.normalised() } else { set };

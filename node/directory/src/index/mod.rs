@@ -20,7 +20,7 @@ pub(crate) mod maintain;
 pub(crate) mod ordered;
 pub(crate) mod posting;
 pub(crate) mod range_cache;
-mod recent;
+pub(crate) mod recent;
 pub(crate) mod record;
 pub(crate) mod scope_cache;
 pub(crate) mod types;

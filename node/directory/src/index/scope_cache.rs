@@ -43,11 +43,7 @@ impl ScopeCache {
             Below::Descendants(base) => descendants(view, base, most as usize)?,
         };
         let read = ids.as_ref().map_or(most as usize, Vec::len);
-        let ids = ids.map(|mut ids| {
-            ids.sort_unstable();
-            ids.dedup();
-            IdSet::from_sorted(ids)
-        });
+        let ids = ids.map(IdSet::from_unsorted);
         // Short lists are cheap, and would push out the long ones.
         Ok(if read > LIST_MAX { self.0.keep(Listing { names, below, most }, ids).ids.clone() } else { ids })
     }

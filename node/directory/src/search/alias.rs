@@ -217,8 +217,6 @@ impl ReadView {
                 _ => return Ok(None),
             }
         }
-        all.sort_unstable();
-        all.dedup();
-        Ok(Some(IdSet::from_sorted(all)))
+        Ok(Some(IdSet::from_unsorted(all)))
     }
 }

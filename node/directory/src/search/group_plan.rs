@@ -65,6 +65,12 @@ impl GroupPlanner<'_> {
 
     /// Returns a superset of the members of `group`, or `None` if that takes too long.
     fn members(&self, group: u64, nested: bool, budget: &Cell<u64>) -> Result<Option<IdSet>, DirectoryError> {
+        if !nested && self.groups.urls(group)?.is_empty() {
+            let mut left = budget.take();
+            let members = self.view.caches.members.listed(self.groups, &self.view.config, group, &mut left)?;
+            budget.set(if members.is_some() { left } else { 0 });
+            return Ok(members);
+        }
         let (mut members, mut pending) = (BTreeSet::new(), vec![group]);
         while let Some(group) = pending.pop() {
             let mut left = budget.take();

@@ -1,12 +1,14 @@
 //! One version of the directory.
 //!
 //! Start with `view`, which readers hold. `applied` reports a view's log position, `special`
-//! caches its referrals, aliases and subentries, and `values` scans one attribute. `counters`,
-//! `session`, `meta` and `digest` keep their records in the `META` tree.
+//! caches its referrals, aliases and subentries, `member_cache` its large groups, and `values`
+//! scans one attribute. `counters`, `session`, `meta` and `digest` keep their records in the
+//! `META` tree.
 
 pub(crate) mod applied;
 pub(crate) mod counters;
 pub(crate) mod digest;
+pub(crate) mod member_cache;
 pub(crate) mod meta;
 pub(crate) mod session;
 pub(crate) mod special;

@@ -1,6 +1,7 @@
 //! One version of the directory, for reading.
 
 use super::counters::State;
+use super::member_cache::MemberCache;
 use super::special::Specials;
 use crate::access::{Asker, Identity, Peer};
 use crate::groups::{Groups, Repair};
@@ -57,6 +58,7 @@ pub struct Content {
 #[derive(Debug, Default)]
 pub(crate) struct Caches {
     pub(crate) names: NameCache,
+    pub(crate) members: MemberCache,
     pub(crate) ranges: RangeCache,
     pub(crate) scopes: ScopeCache,
 }

@@ -6,6 +6,7 @@ mod group_model;
 mod group_run;
 mod history;
 mod ids;
+mod large_groups;
 mod references;
 mod rights;
 

@@ -1,0 +1,58 @@
+//! Tests that the remembered members of a large group follow every change.
+
+use super::*;
+
+fn person(number: usize) -> String {
+    format!("uid=p{number},{TOP}")
+}
+
+/// Creates 600 people. The group lists the first `count`, and one who does not exist yet.
+fn with_group(count: usize) -> Node {
+    let mut node = Node::raised();
+    let people = (0..600).map(|number| block_entry(&person(number), &[("objectClass", &["account"])])).collect();
+    node.run(add_block::prepare(&ADMIN, people, ExistingMode::Error).unwrap()).unwrap();
+    node.add_group(GROUP, &strs(&(0..count).chain([600]).map(person).collect::<Vec<_>>()));
+    node
+}
+
+fn has(node: &Node, number: usize) -> bool {
+    node.matching(&ADMIN, &format!("(memberOf={GROUP})")).contains(&format!("uid=p{number}"))
+}
+
+#[test]
+fn a_new_member_is_found_at_once() {
+    // The larger group keeps its values out of line.
+    for count in [100, 400] {
+        let mut node = with_group(count);
+        assert!(has(&node, 0) && !has(&node, 599));
+        node.modify(GROUP, &[(Delete, "member", &[&person(0)]), (Add, "member", &[&person(599)])]).unwrap();
+        assert!(!has(&node, 0) && has(&node, 599));
+        node.add_person(&person(600)).unwrap();
+        assert!(has(&node, 600));
+
+        node.set("groups.member_of", "groupOfNames:member");
+        node.settle();
+        let by_uid = [(Add, "objectClass", &["extensibleObject"][..]), (Add, "memberUid", &["p598", "later"])];
+        node.modify(GROUP, &by_uid).unwrap();
+        assert!(!has(&node, 598));
+        node.set("groups.member_of", "groupOfNames:member groupOfNames:memberUid");
+        node.settle();
+        assert!(has(&node, 598) && !has(&node, 597));
+        node.modify(&person(597), &[(Add, "uid", &["later"])]).unwrap();
+        assert!(has(&node, 597));
+    }
+}
+
+#[test]
+fn a_second_search_does_not_look_up_the_members_again() {
+    let mut node = with_group(400);
+    let filter = format!("(memberOf={GROUP})");
+    let lookups = [0, 1].map(|number| {
+        node.modify(&person(number), &[(Add, "description", &["changed"])]).unwrap();
+        let before = node.directory.store_stats().cache.hits;
+        let (found, _) = Ask { filter: &filter, page_size: Some(1), ..Ask::default() }.run(&node.view()).unwrap();
+        assert_eq!(found.len(), 1);
+        node.directory.store_stats().cache.hits - before
+    });
+    assert!(lookups[1] * 5 < lookups[0], "{lookups:?}");
+}
