@@ -52,9 +52,8 @@ pub async fn add(shared: &Shared, request: AddMemberRequest) -> Result<MemberRep
 async fn admit(shared: &Shared, name: &str, address: &str, replica: bool) -> Result<u64, Status> {
     let cluster = &shared.parts.cluster;
     let id = cluster.add_member(name, address, replica, change_deadline()).await.map_err(convert::of_change)?;
-    let flag = format!("{REMOVED_NODE}{name}");
-    if shared.parts.directory.view().settings().value(&flag).is_some() {
-        shared.set_flag(flag, false).await?;
+    if cluster.has_removed(name) {
+        shared.set_flag(format!("{REMOVED_NODE}{name}"), false).await?;
     }
     Ok(id)
 }
@@ -96,11 +95,11 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
         )));
     }
     let Some(leaving) = find(cluster, &old) else {
-        // An earlier run of this command may have completed the replacement.
-        let view = shared.parts.reads.reach_quorum().await.unwrap_or_else(|_| shared.parts.directory.view());
-        let was_removed = view.settings().value(&format!("{REMOVED_NODE}{old}")).is_some();
+        // An earlier run of this command may have completed the replacement. Catch up with it, if
+        // there is a quorum.
+        let _ = shared.parts.reads.reach_quorum().await;
         return match find(cluster, &name) {
-            Some(member) if was_removed && member.address == address => Ok(reply(cluster, member.id)),
+            Some(member) if cluster.has_removed(&old) && member.address == address => Ok(reply(cluster, member.id)),
             _ => Err(Status::not_found(format!("{old} is not a member; see bindery member list"))),
         };
     };

@@ -41,7 +41,7 @@ pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeRep
         return Err(Status::failed_precondition(why));
     }
     if !undo && flags.iter().any(|flag| flag.starts_with(REVOKED_SERIAL)) {
-        require_quorum_without(shared, &flags).await?;
+        require_quorum_without(shared, &flags, &before).await?;
     }
     for flag in flags {
         shared.set_flag(flag, !undo).await?;
@@ -51,8 +51,8 @@ pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeRep
 
 /// Fails if the voters that keep their certificates would be no majority. The revocation could
 /// then not even be undone.
-async fn require_quorum_without(shared: &Shared, flags: &[String]) -> Result<(), Status> {
-    let (status, before) = (status::gather(shared, StatusRequest::default()).await, list(shared));
+async fn require_quorum_without(shared: &Shared, flags: &[String], before: &RevokeReply) -> Result<(), Status> {
+    let status = status::gather(shared, StatusRequest::default()).await;
     let voters = status.nodes.iter().filter(|node| node.voter);
     let working = voters.clone().filter(|node| node.reachable && !before.serials.contains(&node.certificate_serial));
     let (lost, kept): (Vec<_>, Vec<_>) =

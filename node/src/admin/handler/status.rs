@@ -5,8 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bindery_directory::command::FEATURE_LEVEL;
 use bindery_proto::admin::peer_client::PeerClient;
 use bindery_proto::admin::{
-    Activity, CertificateStatus, NodeStatus, OperationActivity, ReportRequest, Role, SearchShape, StatusReply,
-    StatusRequest,
+    Activity, CertificateStatus, NodeStatus, OperationActivity, ReportRequest, SearchShape, StatusReply, StatusRequest,
 };
 use bindery_raft::{MemberStatus, Network};
 use futures_util::future::join_all;
@@ -139,7 +138,7 @@ pub fn now_s() -> u64 {
 /// `request.local` is set.
 pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
     let reply = gather_once(shared, request).await;
-    if reply.nodes.iter().chain(&reply.outsiders).filter(|node| node.role() == Role::Leader).count() < 2 {
+    if health::leaders(&reply).len() < 2 {
         return reply;
     }
     tokio::time::sleep(HANDOVER_WAIT).await;

@@ -101,8 +101,7 @@ impl<R: Records> Holders<'_, R> {
             && let Some(mut below) = scope::descendants(self.records, base, SUBTREE_LISTED)?
         {
             below.push(base);
-            below.sort_unstable();
-            ids = ids.and(&IdSet::from_sorted(below));
+            ids = ids.and(&IdSet::from_unsorted(below));
         }
         Ok(ids)
     }

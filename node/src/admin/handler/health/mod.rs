@@ -9,4 +9,4 @@ mod status;
 
 pub use contents::of_contents;
 pub use finding::warnings;
-pub use status::{age_text, of_status};
+pub use status::{age_text, leaders, of_status};

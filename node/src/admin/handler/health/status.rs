@@ -70,14 +70,20 @@ fn leader(status: &StatusReply) -> HealthFinding {
     finding("leader", "", HealthLevel::Critical, what, remedy)
 }
 
+/// Returns the names of the members and outsiders that act as the leader.
+pub fn leaders(status: &StatusReply) -> Vec<&str> {
+    names(status, |node| node.role() == Role::Leader)
+}
+
+fn names(status: &StatusReply, is_meant: impl Fn(&NodeStatus) -> bool) -> Vec<&str> {
+    let all = status.nodes.iter().chain(&status.outsiders);
+    all.filter(|node| is_meant(node)).map(|node| node.name.as_str()).collect()
+}
+
 /// Reports nodes that are meant to form one cluster, but accept writes independently.
 fn split(status: &StatusReply) -> Option<HealthFinding> {
-    let names = |is_meant: &dyn Fn(&NodeStatus) -> bool| {
-        let all = status.nodes.iter().chain(&status.outsiders);
-        all.filter(|node| is_meant(node)).map(|node| node.name.as_str()).collect::<Vec<_>>()
-    };
-    let foreign = names(&|node| !node.cluster_id.is_empty() && node.cluster_id != status.cluster_id);
-    let leaders = names(&|node| node.role() == Role::Leader);
+    let foreign = names(status, |node| !node.cluster_id.is_empty() && node.cluster_id != status.cluster_id);
+    let leaders = leaders(status);
     let what = if !foreign.is_empty() && !status.cluster_id.is_empty() {
         format!("peers of {} belong to another cluster: {}", status.answered_by, foreign.join(", "))
     } else if leaders.len() > 1 {
