@@ -6,6 +6,7 @@ import json
 import subprocess
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -37,6 +38,7 @@ class People:
     def __init__(self, stack: ExitStack, folder: Path, count: int) -> None:
         self.stack, self.folder = stack, folder
         self.ldif, self.indexes, self.password = folder / "people", folder / "indexes", folder / "password"
+        self.slapd_lines: list[str] = []
         self.password.touch(0o600)
         self.password.write_text(PASSWORD)
         for path, argument in [(self.ldif, str(count)), (self.indexes, "--indices")]:
@@ -47,6 +49,21 @@ class People:
         """Yields the people's DNs. The nth has the uid `user.n` and the password `secretn`."""
         with self.ldif.open() as lines:
             yield from (line[4:-1] for line in lines if line.startswith("dn: uid="))
+
+    def add_groups(self, groups: dict[str, list[str]]) -> None:
+        """Appends groups, given as names and their members. slapd stores and indexes `memberOf`."""
+        lines: dict[str, list[str]] = defaultdict(list)
+        for name, members in groups.items():
+            for member in members:
+                lines[f"dn: {member}\n"].append(f"memberOf: cn={name},{SUFFIX}\n")
+        people = self.ldif.read_text().splitlines(keepends=True)
+        with self.ldif.open("w") as out:
+            for line in people:
+                out.writelines([line, *lines.get(line, [])])
+            for name, members in groups.items():
+                out.write(f"\ndn: cn={name},{SUFFIX}\nobjectClass: groupOfNames\ncn: {name}\n")
+                out.writelines(f"member: {member}\n" for member in members)
+        self.slapd_lines = ["moduleload memberof", "index member,memberOf eq", "overlay memberof"]
 
     def serve(self, port: int, *command: str | Path) -> subprocess.Popen[bytes]:
         """Runs `command`, and waits until the administrator can bind."""
@@ -67,6 +84,7 @@ class People:
         lines = [f"include {Slapd.SCHEMAS}/{name}.schema" for name in ("core", "cosine", "inetorgperson")]
         lines += [f"modulepath {Slapd.MODULES}", "moduleload back_mdb", "database mdb", f"suffix {SUFFIX}"]
         lines += [f"rootdn {ADMIN}", f"rootpw {PASSWORD}", f"directory {data}", f"maxsize {32 << 30}"]
+        lines += self.slapd_lines
         config.write_text("\n".join(lines) + "\n" + self.indexes.read_text())
         program = Slapd.PROGRAM or sys.exit("slapd is missing: apt-get install slapd")
         subprocess.run([program, "-T", "add", "-q", "-f", config, "-l", self.ldif], check=True)

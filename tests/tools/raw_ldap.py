@@ -48,6 +48,14 @@ def begins_with(name: str, prefix: str) -> bytes:
     return element(0xA4, text(name), element(0x30, text(prefix, 0x80)))
 
 
+def all_of(*conditions: bytes) -> bytes:
+    return element(0xA0, *conditions)
+
+
+def any_of(*conditions: bytes) -> bytes:
+    return element(0xA1, *conditions)
+
+
 def present(name: str) -> bytes:
     return text(name, 0x87)
 

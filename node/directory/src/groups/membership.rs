@@ -1,6 +1,7 @@
 //! Finds the groups of an entry, and the members of a group.
 
 use super::closures::Closures;
+use super::known::{KnownMembers, MemberSource};
 use super::repair::Repair;
 use super::rules::{GroupKind, GroupRules, Link};
 use super::url::MemberUrl;
@@ -20,6 +21,7 @@ use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, Schema};
+use bindery_store::TreeId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -27,6 +29,8 @@ use std::sync::{Arc, OnceLock};
 
 /// Entries whose groups one request remembers. Nested searches visit the same groups repeatedly.
 const REMEMBERED_MAX: usize = 4096;
+/// If more entries list a member, the index is the faster way to tell which are groups.
+const CLASSES_READ_MAX: u64 = 4;
 
 /// The parts of a version that membership depends on.
 pub(crate) struct GroupSource<'a, R> {
@@ -75,6 +79,7 @@ pub(crate) struct Groups<'a, R> {
     remembered: RefCell<BTreeMap<u64, Rc<BTreeSet<u64>>>>,
     /// Those of the search, and the log index of this version.
     closures: Option<(&'a Closures, u64)>,
+    known: Option<KnownMembers<'a>>,
 }
 
 impl<'a, R: Records> Groups<'a, R> {
@@ -83,12 +88,27 @@ impl<'a, R: Records> Groups<'a, R> {
         cache: &'a GroupCache,
         visibility: Option<&'a dyn Visibility>,
     ) -> Self {
-        Groups { source, cache, visibility, remembered: RefCell::default(), closures: None }
+        Groups { source, cache, visibility, remembered: RefCell::default(), closures: None, known: None }
     }
 
     /// Keeps nested groups in `closures`. The records must be the version at log index `version`.
     pub(crate) fn keeping(self, closures: Option<&'a Closures>, version: u64) -> Self {
         Groups { closures: closures.map(|closures| (closures, version)), ..self }
+    }
+
+    /// Lets [`Groups::is_known_member`] use `source`. It knows entries by id, so every entry that
+    /// is tested must be the stored one, and not an earlier state of it.
+    pub(crate) fn use_known_members(&mut self, source: &'a dyn MemberSource) {
+        self.known = Some(KnownMembers::new(source));
+    }
+
+    /// Returns whether the group named `key` contains the entry `id`, if a cache can tell.
+    pub(crate) fn is_known_member(&self, key: &[u8], id: u64) -> Result<Option<bool>, DirectoryError> {
+        let find = || match self.find(key)? {
+            Some(group) if self.urls(group)?.is_empty() => Ok(Some(group)),
+            _ => Ok(None),
+        };
+        self.known.as_ref().map_or(Ok(None), |known| known.lists(key, id, find))
     }
 
     /// Returns the groups that contain `member` directly.
@@ -97,8 +117,8 @@ impl<'a, R: Records> Groups<'a, R> {
         let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(groups) };
         for kind in &self.source.rules.kinds {
             for key in self.keys(kind, &name, member.values) {
-                for group in self.listing(kind, &key)?.iter_from(0) {
-                    if self.may_list(group, kind, &name)? {
+                for group in self.those_of_kind(&self.listing(kind, &key)?, kind)?.iter_from(0) {
+                    if self.reaches(group, kind, &name)? {
                         groups.insert(group);
                     }
                 }
@@ -117,7 +137,10 @@ impl<'a, R: Records> Groups<'a, R> {
         let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
         for kind in &self.source.rules.kinds {
             for key in self.keys(kind, &name, member.values) {
-                if self.listing(kind, &key)?.contains(group) && self.may_list(group, kind, &name)? {
+                if self.listing(kind, &key)?.contains(group)
+                    && self.is_of_kind(group, kind)?
+                    && self.reaches(group, kind, &name)?
+                {
                     return Ok(true);
                 }
             }
@@ -215,6 +238,8 @@ impl<'a, R: Records> Groups<'a, R> {
 
     /// Returns a superset of the entries that `group` lists by DN or uid. Each value costs a unit
     /// of `budget`. Returns `None` if that runs out, or if `uid` has no index yet.
+    ///
+    /// Without uids and open repairs, the result must be exact. Searches trust a cache of it.
     pub(crate) fn listed(&self, group: u64, budget: &mut u64) -> Result<Option<Vec<u64>>, DirectoryError> {
         let mut members = Vec::new();
         for kind in self.source.rules.kinds.iter().filter(|kind| kind.link != Link::Url) {
@@ -349,12 +374,30 @@ impl<'a, R: Records> Groups<'a, R> {
         Ok(IdSet::from_sorted(found))
     }
 
-    fn all_of_kind(&self, kind: &GroupKind) -> Result<IdSet, DirectoryError> {
-        let GroupSource { records, schema, indexes, rules, .. } = self.source;
-        if let Some(tree) = indexes.ready(rules.object_class, IndexTypes::EQUALITY)
-            && let Some(class) = schema.object_class_by_id(kind.class)
+    /// Returns the index and the key that list all groups of this kind.
+    fn class_list(&self, kind: &GroupKind) -> Option<(TreeId, Vec<u8>)> {
+        let GroupSource { schema, indexes, rules, .. } = self.source;
+        let tree = indexes.ready(rules.object_class, IndexTypes::EQUALITY)?;
+        Some((tree, record_key(Kind::Equality, schema.object_class_by_id(kind.class)?.oid.as_bytes())))
+    }
+
+    fn those_of_kind(&self, ids: &IdSet, kind: &GroupKind) -> Result<IdSet, DirectoryError> {
+        if ids.len() > CLASSES_READ_MAX
+            && let Some((tree, key)) = self.class_list(kind)
         {
-            return Ok(posting::read(records, tree, &record_key(Kind::Equality, class.oid.as_bytes()), 0)?);
+            return Ok(posting::read_within(self.source.records, tree, &key, ids)?);
+        }
+        let mut groups = Vec::new();
+        for id in ids.iter_from(0) {
+            groups.extend(self.is_of_kind(id, kind)?.then_some(id));
+        }
+        Ok(IdSet::from_sorted(groups))
+    }
+
+    fn all_of_kind(&self, kind: &GroupKind) -> Result<IdSet, DirectoryError> {
+        let records = self.source.records;
+        if let Some((tree, key)) = self.class_list(kind) {
+            return Ok(posting::read(records, tree, &key, 0)?);
         }
         let (mut groups, mut cursor) = (Vec::new(), records.scan(ID2ENTRY));
         let mut found = cursor.seek_first()?;
@@ -366,11 +409,10 @@ impl<'a, R: Records> Groups<'a, R> {
         Ok(IdSet::from_sorted(groups))
     }
 
-    /// Returns whether `group`, which lists the entry `name` as groups of `kind` do, contains it.
-    fn may_list(&self, group: u64, kind: &GroupKind, name: &NormDn) -> Result<bool, DirectoryError> {
+    /// Returns whether the values of `group` can mean the entry `name`.
+    fn reaches(&self, group: u64, kind: &GroupKind, name: &NormDn) -> Result<bool, DirectoryError> {
         let GroupSource { records, contexts, .. } = self.source;
-        Ok(self.is_of_kind(group, kind)?
-            && (kind.link != Link::Uid || dit::shares_context(records, contexts, name, group)?))
+        Ok(kind.link != Link::Uid || dit::shares_context(records, contexts, name, group)?)
     }
 
     fn any_url_selects(&self, group: u64, name: &NormDn, member: &Member<'_>) -> Result<bool, DirectoryError> {

@@ -5,9 +5,11 @@
 //!
 //! `rules` says which entries are groups, and `membership` answers questions about them. `url`
 //! describes dynamic groups. `repair` covers the time in which groups still list a former name.
-//! `values` presents the result to filters, and `closures` keeps nested groups for a search.
+//! `values` presents the result to filters. For a search, `closures` keeps nested groups, and
+//! `known` the members of large ones.
 
 mod closures;
+mod known;
 mod membership;
 mod repair;
 mod rules;
@@ -15,6 +17,7 @@ mod url;
 mod values;
 
 pub(crate) use closures::Closures;
+pub(crate) use known::MemberSource;
 pub(crate) use membership::{GroupCache, GroupSource, Groups, Member, Visibility};
 pub(crate) use repair::Repair;
 pub(crate) use rules::{GroupRules, Link};

@@ -60,6 +60,14 @@ impl<'a, 'g, R: Records> WithGroups<'a, 'g, R> {
         found.contains(&group) || self.nested.get_or_init(|| found).contains(&group)
     }
 
+    /// Answers a test for the group `key` from its known members. That is not possible if access
+    /// rules hide only some values of `memberOf`, because they need the group's DN.
+    fn known_answer(&self, key: &[u8]) -> Option<bool> {
+        let is_member = self.or_default(self.groups.is_known_member(key, self.member.id?))?;
+        let member_of = self.groups.source.rules.member_of;
+        (!self.inner.hides(member_of, None)).then(|| is_member && self.inner.is_readable(member_of, &[]))
+    }
+
     /// Passes the DN of entry `id` to `visit`, as a value of `attribute`.
     fn visit_name(&self, attribute: AttrId, id: u64, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
         let dn = self.or_default(self.groups.dn(id));
@@ -98,7 +106,10 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
         let found = match (self.is_member_of(test), rule == MatchingRule::DistinguishedNameMatch) {
-            (true, true) => self.or_default(self.groups.find(key)).filter(|group| self.is_in(*group)),
+            (true, true) => match self.known_answer(key) {
+                Some(answer) => return answer,
+                None => self.or_default(self.groups.find(key)).filter(|group| self.is_in(*group)),
+            },
             (true, false) => return self.any_value(test, visit),
             _ if self.inner.any_equal(test, rule, key, visit) => return true,
             (false, true) if test.named == Some(self.groups.source.rules.member) && test.options.is_empty() => {

@@ -12,6 +12,7 @@ use crate::groups::{Groups, Member};
 use crate::index::idset::IdSet;
 use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
+use crate::tree::dit::DnReader;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::records::Published;
 use crate::tree::stored;
@@ -77,6 +78,15 @@ impl<'a> Presenter<'a> {
             tests_groups,
             inherits,
         })
+    }
+
+    /// See [`Groups::use_known_members`].
+    pub(super) fn use_known_members(&mut self) {
+        if self.tests_groups
+            && let Some(groups) = &mut self.groups
+        {
+            groups.use_known_members(self.view);
+        }
     }
 
     /// Returns whether a change of a group can change the result for its members.
@@ -265,8 +275,10 @@ impl<'a> Presenter<'a> {
         for dn in listed.plain_values(member) {
             present.extend(groups.find_dn(dn)?);
         }
+        let mut names = DnReader::default();
         for id in dynamic.iter_from(0).filter(|id| !present.contains(id)) {
-            listed.push(AttributeDescription::plain(member), groups.dn(id)?.into());
+            let dn = names.read(&self.view.store, id)?.unwrap_or_default();
+            listed.push(AttributeDescription::plain(member), dn.into());
         }
         computed.attributes.append(&mut listed.attributes);
         Ok(())
@@ -284,8 +296,10 @@ impl<'a> Presenter<'a> {
             .filter(|groups| !shown.is_deleted && self.wants_operational(groups.source.rules.member_of))
         {
             let values = self.values(shown);
-            for group in groups.of(&Member { id: Some(shown.id), dn: &|| Ok(dn.to_owned()), values: &values })? {
-                push(groups.source.rules.member_of, groups.dn(group)?.into());
+            let ids = groups.of(&Member { id: Some(shown.id), dn: &|| Ok(dn.to_owned()), values: &values })?;
+            let mut names = DnReader::default();
+            for group in ids {
+                push(groups.source.rules.member_of, names.read(&view.store, group)?.unwrap_or_default().into());
             }
             values.failure().map_or(Ok(()), Err)?;
         }

@@ -128,6 +128,7 @@ impl ReadView {
             sent: 0,
             last: request.resume_after.unwrap_or(0),
         };
+        run.presenter.use_known_members();
         let end = run.walk(&candidates.walk, listed, check, sink);
         let (candidates, refusal) = (run.looked_at, run.refusal);
         let (selection, buffers) = (run.presenter.selection, run.buffers);

@@ -1,7 +1,7 @@
 //! Remembers the members of large groups, each of which costs the parsing and lookup of a DN.
 
 use crate::error::DirectoryError;
-use crate::groups::Groups;
+use crate::groups::{Groups, Repair};
 use crate::index::idset::IdSet;
 use crate::index::recent::{Kept, Recent};
 use crate::settings::Configuration;
@@ -11,8 +11,9 @@ use bindery_store::TreeDigest;
 use std::sync::{Arc, Weak};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Smaller groups are cheap to list, and would push out the large ones.
-const MEMBERS_MIN: usize = 64;
+/// Smaller groups are cheap to list, and would push out the large ones. The models in the tests
+/// have only small groups, and must check the cache too.
+const MEMBERS_MIN: usize = if cfg!(test) { 1 } else { 64 };
 
 #[derive(Debug, Default)]
 pub(crate) struct MemberCache(Recent<Source>);
@@ -27,6 +28,25 @@ struct Source {
     config: Weak<Configuration>,
 }
 
+impl Source {
+    /// Returns `None` during a repair, when a value may stand for another name.
+    fn of(
+        store: &Published,
+        repairs: &[Repair],
+        config: &Arc<Configuration>,
+        group: u64,
+    ) -> Result<Option<Source>, DirectoryError> {
+        if !repairs.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(Source {
+            group: (group, store.get(ID2ENTRY, &tables::id_key(group), xxh3_128)?),
+            trees: [DN, VALUES].map(|tree| store.tree_digest(tree)),
+            config: Arc::downgrade(config),
+        }))
+    }
+}
+
 impl MemberCache {
     /// Works like [`Groups::listed`]. Members that an earlier call has found cost no `budget`.
     pub(crate) fn listed(
@@ -36,23 +56,35 @@ impl MemberCache {
         group: u64,
         budget: &mut u64,
     ) -> Result<Option<IdSet>, DirectoryError> {
-        let store = groups.source.records;
-        let source = Source {
-            group: (group, store.get(ID2ENTRY, &tables::id_key(group), xxh3_128)?),
-            trees: [DN, VALUES].map(|tree| store.tree_digest(tree)),
-            config: Arc::downgrade(config),
-        };
+        let source = Source::of(groups.source.records, groups.source.repairs, config, group)?;
+        if let Some(known) = source.as_ref().and_then(|source| self.find(source)) {
+            return Ok(Some(known));
+        }
+        let Some(listed) = groups.listed(group, budget)? else { return Ok(None) };
+        let is_kept = listed.len() >= MEMBERS_MIN && !groups.lists_uids(group)?;
+        let ids = Some(IdSet::from_unsorted(listed));
+        Ok(match source {
+            Some(source) if is_kept => self.0.keep(source, ids).ids.clone(),
+            _ => ids,
+        })
+    }
+
+    /// Returns the members that [`MemberCache::listed`] has kept. They are exactly those that the
+    /// group lists, whereas a list that is not kept may have more.
+    pub(crate) fn known(
+        &self,
+        store: &Published,
+        repairs: &[Repair],
+        config: &Arc<Configuration>,
+        group: u64,
+    ) -> Result<Option<IdSet>, DirectoryError> {
+        Ok(Source::of(store, repairs, config, group)?.and_then(|source| self.find(&source)))
+    }
+
+    fn find(&self, source: &Source) -> Option<IdSet> {
         let serves = |Kept { key, .. }: &Kept<Source>| {
             key.group == source.group && key.trees == source.trees && key.config.ptr_eq(&source.config)
         };
-        // During a repair, a value may stand for another name.
-        let is_settled = groups.source.repairs.is_empty();
-        if is_settled && let Some(known) = self.0.find(serves) {
-            return Ok(known.ids.clone());
-        }
-        let Some(listed) = groups.listed(group, budget)? else { return Ok(None) };
-        let is_kept = is_settled && listed.len() >= MEMBERS_MIN && !groups.lists_uids(group)?;
-        let ids = Some(IdSet::from_unsorted(listed));
-        Ok(if is_kept { self.0.keep(source, ids).ids.clone() } else { ids })
+        self.0.find(serves)?.ids.clone()
     }
 }

@@ -4,9 +4,11 @@ use super::counters::State;
 use super::member_cache::MemberCache;
 use super::special::Specials;
 use crate::access::{Asker, Identity, Peer};
-use crate::groups::{Groups, Repair};
+use crate::error::DirectoryError;
+use crate::groups::{Groups, MemberSource, Repair};
 use crate::history::History;
 use crate::index::definition::Indexes;
+use crate::index::idset::IdSet;
 use crate::index::range_cache::RangeCache;
 use crate::index::scope_cache::ScopeCache;
 use crate::settings::Configuration;
@@ -159,5 +161,11 @@ impl ReadView {
     /// Returns the index of the last log entry in this version, or 0 if there is none.
     pub fn applied_index(&self) -> u64 {
         self.applied_index
+    }
+}
+
+impl MemberSource for ReadView {
+    fn known_members(&self, group: u64) -> Result<Option<IdSet>, DirectoryError> {
+        self.caches.members.known(&self.store, &self.repairs, &self.config, group)
     }
 }

@@ -37,7 +37,8 @@ pub trait EntryValues {
     fn any_value(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool;
 
     /// Works like [`Self::any_value`], but only needs to visit values that `rule` normalises to
-    /// `key`. Override it if the entry can look up a value directly.
+    /// `key`. Override it if the entry can look up a value directly. An entry that knows it has
+    /// such a value, and that it is readable, may skip the visit.
     fn any_equal(
         &self,
         test: &AttributeTest,

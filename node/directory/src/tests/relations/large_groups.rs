@@ -56,3 +56,39 @@ fn a_second_search_does_not_look_up_the_members_again() {
     });
     assert!(lookups[1] * 5 < lookups[0], "{lookups:?}");
 }
+
+#[test]
+fn testing_the_members_takes_no_lookups() {
+    let node = with_group(400);
+    let lookups = |filter: &str| {
+        let before = node.directory.store_stats().cache.hits;
+        let found = node.matching(&ADMIN, filter).len();
+        (found, node.directory.store_stats().cache.hits - before)
+    };
+    let (inside, outside) = (format!("(memberOf={GROUP})"), format!("(&(uid=*)(!(memberOf={GROUP})))"));
+    assert_eq!(lookups(&inside).0, 400);
+    for (filter, count) in [(inside, 400), (outside, 200)] {
+        let (found, hits) = lookups(&filter);
+        assert!(found == count && hits < 100, "{filter}: {found} entries, {hits} lookups");
+    }
+}
+
+#[test]
+fn remembered_members_are_subject_to_access_rules() {
+    let mut node = with_group(400);
+    for level in [3, 4] {
+        node.run(Command::new(&ADMIN, Operation::FeatureRaise(FeatureRaise { level }))).unwrap();
+    }
+    let (user, filter) = (node.user(&person(0)), format!("(memberOf={GROUP})"));
+    let outside = format!("(&(uid=*)(!{filter}))");
+    let cases = [
+        ("attrs=mail".to_owned(), [400, 200]),
+        ("attrs=memberOf".to_owned(), [0, 0]),
+        (format!("dn.base=\"{}\" attrs=memberOf", person(7)), [399, 200]),
+        (format!("attrs=memberOf val=\"{GROUP}\""), [0, 600]),
+    ];
+    for (hidden, counts) in cases {
+        node.set("access.rules", &format!("access to {hidden} by * none\naccess to * by * read"));
+        assert_eq!([&filter, &outside].map(|filter| node.matching(&user, filter).len()), counts, "{hidden}");
+    }
+}
