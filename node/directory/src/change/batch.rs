@@ -17,6 +17,8 @@ use crate::tree::tables::{self, ID2ENTRY, ROOT_ID, VALUES};
 use bindery_model::dn::NormDn;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_store::WriteTxn;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -190,12 +192,14 @@ impl Batch {
 
 /// The number of out-of-line values that one scan collects for deletion.
 const DELETE_BATCH_KEYS: usize = 1_000;
+/// A longer value is written again. Comparing it would hold one more copy in memory.
+const COMPARED_BYTES_MAX: usize = 4096;
 
 impl Batch {
     /// Writes entry `id` and the values of `entry` that move out of line.
     ///
     /// `taken_in` lists the attributes that were read from `VALUES` into the entry. Their old
-    /// records are deleted first. Other out-of-line values are left alone.
+    /// records are replaced. Other out-of-line values are left alone.
     pub(crate) fn put_entry(
         &mut self,
         id: u64,
@@ -203,36 +207,52 @@ impl Batch {
         entry: &Entry,
         taken_in: &[AttributeDescription],
     ) -> Result<(), DirectoryError> {
-        self.remove_values(id, taken_in)?;
+        let mut records = BTreeMap::new();
+        let Ok(()) = encoded.outward(id, entry, &self.config.schema, |key, value| {
+            records.insert(key, value);
+            Ok::<_, Infallible>(())
+        });
+        self.remove_values(id, taken_in, &mut records)?;
         self.txn.put(ID2ENTRY, &tables::id_key(id), &encoded.bytes)?;
-
-        encoded.outward(id, entry, &self.config.schema, |key, value| self.txn.put(VALUES, key, value))?;
-        Ok(())
+        Ok(records.into_iter().try_for_each(|(key, value)| self.txn.put(VALUES, &key, value))?)
     }
 
     /// Removes entry `id` from `ID2ENTRY` and `VALUES`. `loaded` must include all out-of-line
     /// values.
     pub(crate) fn remove_entry(&mut self, id: u64, loaded: &Loaded) -> Result<(), DirectoryError> {
-        self.remove_values(id, &loaded.taken_in)?;
+        self.remove_values(id, &loaded.taken_in, &mut BTreeMap::new())?;
         self.txn.delete(ID2ENTRY, &tables::id_key(id))?;
         Ok(())
     }
 
-    fn remove_values(&mut self, id: u64, descriptions: &[AttributeDescription]) -> Result<(), DirectoryError> {
+    /// Deletes the values of some attributes. A record that is also in `wanted` stays, and is
+    /// taken out of `wanted` instead: programs often replace a whole group to change one member.
+    fn remove_values(
+        &mut self,
+        id: u64,
+        descriptions: &[AttributeDescription],
+        wanted: &mut BTreeMap<Vec<u8>, &[u8]>,
+    ) -> Result<(), DirectoryError> {
         for description in descriptions {
             let prefix = out_of_line::prefix(id, description);
-            loop {
+            let mut next = Some(prefix.clone());
+            while let Some(from) = next {
                 let mut keys: Vec<Vec<u8>> = Vec::new();
-                out_of_line::any_record(&self.txn, &prefix, |cursor| {
+                let has_more = out_of_line::any_record_from(&self.txn, &prefix, &from, |cursor| {
+                    if let Some(value) = wanted.get(cursor.key()).filter(|value| value.len() <= COMPARED_BYTES_MAX) {
+                        cursor.load_value()?;
+                        if cursor.value() == *value {
+                            wanted.remove(cursor.key());
+                            return Ok(false);
+                        }
+                    }
                     keys.push(cursor.key().to_vec());
                     Ok(keys.len() == DELETE_BATCH_KEYS)
                 })?;
                 for key in &keys {
                     self.txn.delete(VALUES, key)?;
                 }
-                if keys.len() < DELETE_BATCH_KEYS {
-                    break;
-                }
+                next = keys.pop().filter(|_| has_more);
             }
         }
         Ok(())

@@ -5,6 +5,7 @@ use crate::tree::well_known::EXCLUDE_ALL;
 use bindery_model::SchemaViolation;
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry::{AttributeDescription, Entry, Value};
+use bindery_model::matching::Escape;
 use bindery_model::modify::ModifyError;
 use bindery_model::schema::{AttributeType, Schema};
 
@@ -48,10 +49,10 @@ pub(crate) fn keep_names(description: &str, values: &mut [Vec<u8>], schema: &Sch
     }
     for value in values {
         // A bit string may follow the DN (RFC 4517 3.3.21).
-        if let Ok(dn) = Dn::parse(&*value)
-            && !value.ends_with(b"'B")
+        if !value.ends_with(b"'B")
+            && let Some(spelled) = Dn::respelled(value, Escape::Character, schema)
         {
-            *value = dn.with_primary_names(schema).to_string().into_bytes();
+            *value = spelled.into_bytes();
         }
     }
 }

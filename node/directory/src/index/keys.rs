@@ -13,6 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Most keys are shorter, so buffers of this size rarely have to grow.
 const USUAL_KEY_BYTES: usize = 128;
 
+/// With more values than this, finding those that have changed is cheaper than comparing all keys.
+const FEW_VALUES: usize = 8;
+
 /// Keys of one entry in one index tree, ascending.
 pub type Keys = BTreeSet<Vec<u8>>;
 
@@ -53,6 +56,9 @@ pub fn each_changed_key<V: AsRef<[u8]>>(
     schema: &Schema,
     mut emit: impl FnMut(&[u8], bool),
 ) {
+    if indexed_values(index, old, schema).nth(FEW_VALUES).is_some() {
+        return each_key_of_difference(index, types, (old, new), schema, emit);
+    }
     let mut is_gained = BTreeMap::<Box<[u8]>, bool>::new();
     each_entry_key(index, types, new, schema, &mut |key| {
         is_gained.insert(key.into(), true);
@@ -62,6 +68,45 @@ pub fn each_changed_key<V: AsRef<[u8]>>(
         None => emit(key, false),
     });
     is_gained.into_iter().filter(|(_, is_gained)| *is_gained).for_each(|(key, _)| emit(&key, true));
+}
+
+/// Implements [`each_changed_key`] for many values, most of which stay. An entry's keys are the
+/// union of those of its values, so only those of added and removed values need to be kept.
+fn each_key_of_difference<V: AsRef<[u8]>>(
+    index: &Index,
+    types: IndexTypes,
+    (old, new): (&Entry<V>, &Entry<V>),
+    schema: &Schema,
+    mut emit: impl FnMut(&[u8], bool),
+) {
+    let Some(mut maker) = KeyMaker::new(index, types, schema) else { return };
+    let [old, new] = [old, new].map(|entry| indexed_values(index, entry, schema).collect::<BTreeSet<_>>());
+    // `None` marks a key that the entry has both before and after.
+    let mut is_gained = BTreeMap::<Box<[u8]>, Option<bool>>::new();
+    for (values, is_added) in [(new.difference(&old), true), (old.difference(&new), false)] {
+        maker.each_key(&Vec::from_iter(values), schema, &mut |key| match is_gained.get_mut(key) {
+            Some(change) => *change = change.filter(|earlier| *earlier == is_added),
+            None => drop(is_gained.insert(key.into(), Some(is_added))),
+        });
+    }
+    for value in old.intersection(&new) {
+        if is_gained.is_empty() {
+            return;
+        }
+        maker.each_key(&[value], schema, &mut |key| {
+            is_gained.remove(key);
+        });
+    }
+    is_gained.into_iter().for_each(|(key, change)| change.into_iter().for_each(|is_added| emit(&key, is_added)));
+}
+
+fn indexed_values<'a, V: AsRef<[u8]>>(
+    index: &Index,
+    entry: &'a Entry<V>,
+    schema: &Schema,
+) -> impl Iterator<Item = &'a [u8]> {
+    let indexed = entry.attributes.iter().filter(|own| concerns(index, &[own.description.id], schema));
+    indexed.flat_map(|own| &own.values).map(AsRef::as_ref)
 }
 
 /// Returns whether a change to `attributes` can affect `index`.
@@ -229,6 +274,39 @@ impl KeyMaker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bindery_model::entry::AttributeDescription;
+    use bindery_store::TreeId;
+
+    proptest::proptest! {
+        #[test]
+        fn the_changed_keys_are_the_difference_of_all_keys(
+            values in proptest::collection::vec(("[abAB ]{1,5}|top|person|inetOrgPerson", 0..2_usize, 0..8_u8), 0..30),
+            is_of_classes: bool,
+        ) {
+            let schema = Schema::shipped();
+            let id = |name: &str| schema.attribute_id(name.as_bytes()).unwrap();
+            let names = if is_of_classes { ["objectClass"; 3] } else { ["name", "cn", "sn"] };
+            let [attribute, first, second] = names.map(id);
+            let (tree, building) = (TreeId(0), IndexTypes::default());
+            let ready = IndexTypes::ALL.into_iter().fold(building, |all, (one, _)| all.or(one));
+            let index = Index { attribute, tree, ready, building, next_id: 0, removed: None, begun: 0 };
+            let [old, new] = [0, 1].map(|absent| {
+                let mut entry: Entry = Entry::new();
+                for (value, at, _) in values.iter().filter(|(.., fate)| *fate != absent) {
+                    entry.push(AttributeDescription::plain([first, second][*at]), value.clone().into_bytes());
+                }
+                entry
+            });
+            for (old, new) in [(&old, &new), (&old, &Entry::new())] {
+                let mut found = [Keys::new(), Keys::new()];
+                each_changed_key(&index, ready, (old, new), &schema, |key, is_gained| {
+                    found[usize::from(is_gained)].insert(key.to_vec());
+                });
+                let [old, new] = [old, new].map(|entry| entry_keys(&index, ready, entry, &schema));
+                assert_eq!(found, [&old - &new, &new - &old]);
+            }
+        }
+    }
 
     /// The planner relies on this when it scans an equality index for `>=`.
     #[test]

@@ -112,6 +112,17 @@ fn members_can_be_added_and_deleted_individually() {
 }
 
 #[test]
+fn a_replace_keeps_the_common_members_and_respells_those_that_differ() {
+    let mut node = group(&members(0..5_000));
+    let mut new = members((0..6_000).step_by(2));
+    new[1] = new[1].replace("example", "EXAMPLE");
+    node.modify(GROUP, &[(Replace, "member", &strs(&new))]).unwrap();
+    let whole = stored::load_whole(node.view().store(), node.id(GROUP).unwrap()).unwrap().entry;
+    let values = whole.plain_values(node.view().schema().attribute_id(b"member").unwrap());
+    assert_eq!(BTreeSet::from_iter(values.iter().map(Vec::as_slice)), new.iter().map(String::as_bytes).collect());
+}
+
+#[test]
 fn an_attribute_moves_back_inline_when_it_shrinks() {
     let mut node = group(&members(0..300));
     node.modify(GROUP, &[(Delete, "member", &strs(&members(100..300)))]).unwrap();

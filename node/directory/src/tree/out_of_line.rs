@@ -109,10 +109,20 @@ pub(crate) fn any(
 pub(crate) fn any_record(
     records: &impl Records,
     prefix: &[u8],
+    visit: impl FnMut(&mut Cursor<'_>) -> Result<bool, DirectoryError>,
+) -> Result<bool, DirectoryError> {
+    any_record_from(records, prefix, prefix, visit)
+}
+
+/// Works like [`any_record`], but skips the keys before `from`.
+pub(crate) fn any_record_from(
+    records: &impl Records,
+    prefix: &[u8],
+    from: &[u8],
     mut visit: impl FnMut(&mut Cursor<'_>) -> Result<bool, DirectoryError>,
 ) -> Result<bool, DirectoryError> {
     let mut cursor = records.scan(VALUES).keys_only();
-    let mut found = cursor.seek(prefix)?;
+    let mut found = cursor.seek(from)?;
     while found && cursor.key().starts_with(prefix) {
         if visit(&mut cursor)? {
             return Ok(true);

@@ -145,12 +145,12 @@ pub(crate) fn encode_partly<V: AsRef<[u8]> + Clone>(
 impl Encoded {
     /// Calls `put` with the record of each value that moves out of line. The records of each
     /// attribute come in key order.
-    pub(crate) fn outward<V: AsRef<[u8]>, E>(
+    pub(crate) fn outward<'a, V: AsRef<[u8]>, E>(
         &self,
         id: u64,
-        entry: &Entry<V>,
+        entry: &'a Entry<V>,
         schema: &Schema,
-        mut put: impl FnMut(&[u8], &[u8]) -> Result<(), E>,
+        mut put: impl FnMut(Vec<u8>, &'a [u8]) -> Result<(), E>,
     ) -> Result<(), E> {
         for description in &self.outward {
             let attribute = entry.get(description).expect("only attributes of the entry go out of line");
@@ -162,7 +162,7 @@ impl Encoded {
                 attribute.values.iter().map(AsRef::as_ref).map(|value| (keyed(value), value)).collect();
             values.sort_unstable();
             for (key, value) in values {
-                put(&key, value)?;
+                put(key, value)?;
             }
         }
         Ok(())

@@ -43,16 +43,30 @@ impl MatchingRule {
 
     /// Returns whether a stored value has `key`. An invalid value has none. Overwrites `scratch`.
     pub(crate) fn has_key(self, value: &[u8], key: &[u8], schema: &Schema, scratch: &mut Vec<u8>) -> bool {
+        self.may_have_key(value, &[key], schema, scratch)
+            && self.normalize_into(value, schema, scratch).is_ok()
+            && scratch == key
+    }
+
+    /// Returns false if a glance shows that a stored value has none of `keys`. Otherwise leaves
+    /// `scratch` empty.
+    pub(crate) fn may_have_key(
+        self,
+        value: &[u8],
+        keys: &[impl AsRef<[u8]>],
+        schema: &Schema,
+        scratch: &mut Vec<u8>,
+    ) -> bool {
         scratch.clear();
         // Members differ in their first RDN, which ends the key unless a bit string follows.
         if matches!(self, MatchingRule::DistinguishedNameMatch | MatchingRule::UniqueMemberMatch) {
             let leaf = plain_rdns(value).next().flatten().filter(|_| !value.ends_with(b"'B"));
-            if plain_rdn_key(leaf, schema, scratch) && !key.ends_with(scratch) {
+            if plain_rdn_key(leaf, schema, scratch) && !keys.iter().any(|key| key.as_ref().ends_with(scratch)) {
                 return false;
             }
             scratch.clear();
         }
-        self.normalize_into(value, schema, scratch).is_ok() && scratch == key
+        true
     }
 
     /// Returns the key of an assertion value, for comparison with keys from [`Self::normalize`].

@@ -176,17 +176,13 @@ impl Step<'_> {
             ModOp::Add | ModOp::Delete if !values.is_empty() => {}
             _ => return Ok(Some(self.modification.clone())),
         }
-        let (mut key, mut present) = (Vec::new(), HashSet::new());
+        let (keys, mut key, mut present) = (self.keys()?, Vec::new(), HashSet::new());
         for value in existing {
-            present.extend(self.stored_key(value, &mut key).then(|| key.clone()));
+            present.extend(self.stored_key(value, &keys, &mut key).then(|| key.clone()));
         }
         let mut changes = |key| if *op == ModOp::Add { present.insert(key) } else { present.remove(&key) };
-        let left: Vec<_> = self
-            .keys()?
-            .into_iter()
-            .zip(values)
-            .filter_map(|(key, value)| changes(key).then(|| value.clone()))
-            .collect();
+        let left: Vec<_> =
+            keys.into_iter().zip(values).filter_map(|(key, value)| changes(key).then(|| value.clone())).collect();
         Ok((!left.is_empty()).then(|| step(*op, left)))
     }
 
@@ -200,7 +196,7 @@ impl Step<'_> {
         let hashed = (keys.len() > LINEAR_VALUES).then(|| keys.iter().collect::<HashSet<_>>());
         let mut scratch = Vec::new();
         for value in existing {
-            if !self.stored_key(value, &mut scratch) {
+            if !self.stored_key(value, &keys, &mut scratch) {
                 continue;
             }
             let given = hashed.as_ref().map_or_else(|| keys.contains(&scratch), |hashed| hashed.contains(&scratch));
@@ -231,7 +227,7 @@ impl Step<'_> {
         let mut found: HashSet<Vec<u8>> = HashSet::with_capacity(keys.len());
         let mut scratch = Vec::new();
         attribute.values.retain(|value| {
-            if !self.stored_key(value, &mut scratch) {
+            if !self.stored_key(value, &keys, &mut scratch) {
                 return true;
             }
             let given = hashed.as_ref().map_or_else(|| keys.contains(&scratch), |hashed| hashed.contains(&scratch));
@@ -299,10 +295,12 @@ impl Step<'_> {
         }
     }
 
-    /// Normalises a stored value into `key`. Returns false if it is invalid and so equals nothing.
-    fn stored_key(&self, value: &[u8], key: &mut Vec<u8>) -> bool {
+    /// Normalises a stored value into `key`. Returns false if it is invalid and so equals nothing,
+    /// or if it plainly has none of the `wanted` keys.
+    fn stored_key(&self, value: &[u8], wanted: &[Vec<u8>], key: &mut Vec<u8>) -> bool {
         key.clear();
         match self.rule() {
+            Some(rule) if wanted.len() <= LINEAR_VALUES && !rule.may_have_key(value, wanted, self.schema, key) => false,
             Some(rule) => rule.normalize_into(value, self.schema, key).is_ok(),
             None => {
                 key.extend_from_slice(value);
