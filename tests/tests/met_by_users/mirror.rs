@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
 use bindery_tests::count::scaled;
+use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX};
 
 use crate::support::*;
@@ -23,6 +24,10 @@ fn account(uid: &str, parent: &str, id: usize, number: usize) -> String {
 
 fn group(members: &[String]) -> String {
     format!("dn: cn=g,{SUFFIX}\nobjectClass: groupOfNames\ncn: g\nmember: {}\n\n", members.join("\nmember: "))
+}
+
+fn posix_group(name: &str, uid: &str) -> String {
+    format!("dn: cn={name},{SUFFIX}\nobjectClass: posixGroup\ngidNumber: 1\nmemberUid: {uid}\n\n")
 }
 
 fn make_unique(node: &Node) {
@@ -109,6 +114,68 @@ fn u45_a_mirror_reaches_any_arrangement_of_names_parents_and_unique_values() {
         succeeds(&mirror(node, &ldif, &[]), "");
         assert_eq!(content(&node.admin_ok(&["dump", "--no-wrap"])), content(&ldif), "round {round}");
     }
+}
+
+#[test]
+fn outside_groups_follow_their_members_through_chains_and_swaps_of_names() {
+    let (top, mut rng) = (account("top", SUFFIX, 9, 9), Rng::new(1));
+    let (mut uids, mut parents) = ([0, 1, 2, 3, 4, 5, 6], [0; 6]);
+    let arranged = |uids: &[usize], parents: &[usize]| {
+        let (mut ldif, mut names) = (top.clone(), vec![dn("top")]);
+        for (id, parent) in parents.iter().enumerate() {
+            let (uid, more) = (format!("u{}", uids[id]), if uids[id].is_multiple_of(3) { "cn=c+" } else { "" });
+            ldif += &account(&uid, &names[*parent], id, id).replace("dn: ", &format!("dn: {more}"));
+            names.push(format!("{more}uid={uid},{}", names[*parent]));
+        }
+        (ldif, names.split_off(1))
+    };
+    let (ldif, names) = arranged(&uids, &parents);
+    let groups: String =
+        (0..6).map(|id| group(&names[id..=id]).replace("cn=g", &format!("cn=g{id}")).replace("cn: g\n", "")).collect();
+    let cluster = loaded(single(), &[TOP, &ldif, &groups].concat());
+    let node = &cluster.nodes[0];
+    make_unique(node);
+    for id in 0..6 {
+        load(node, &posix_group(&format!("g{id}-posix"), &format!("u{id}")));
+    }
+    node.admin_ok(&["account", "lock", &names[3]]);
+    for round in 0..scaled(15, 500) {
+        let mut random = |end: usize| rng.below(end as u64) as usize;
+        (0..=random(4)).for_each(|_| uids.swap(random(7), random(7)));
+        let moved = random(6);
+        parents[moved] = random(moved + 1);
+        let (ldif, names) = arranged(&uids, &parents);
+        succeeds(&mirror(node, &ldif, &[]), "");
+        for (id, name) in names.iter().enumerate() {
+            let groups = format!("(|(&(cn=g{id})(member={name}))(&(cn=g{id}-posix)(memberUid=u{})))", uids[id]);
+            assert_eq!(found(node, &groups), Some(2), "round {round}: {name}");
+        }
+        assert_eq!(found(node, "(&(nsAccountLock=*)(uidNumber=3))"), Some(1), "round {round}");
+        assert_eq!(found(node, "(uid=*)"), Some(7));
+    }
+}
+
+#[test]
+fn a_uid_that_has_stepped_aside_leaves_no_number_in_outside_groups() {
+    let (top, unit) = (dn("top"), format!("uid=unit,{}", dn("top")));
+    let frame = account("top", SUFFIX, 8, 8) + &account("unit", &top, 9, 9);
+    let people = account("a", &top, 1, 1) + &account("b", &top, 2, 2);
+    let cluster = loaded(single(), &[TOP, &frame, &people, &posix_group("g", "a")].concat());
+    let node = &cluster.nodes[0];
+    let moved = account("a", &unit, 1, 1).replace("dn: uid=a", "dn: cn=c");
+    succeeds(&mirror(node, &[frame, moved, account("a", &top, 2, 2)].concat(), &[]), "2 renamed");
+    assert_eq!(found(node, "(memberUid=a)"), Some(1));
+    assert!(!node.admin_ok(&["dump"]).contains(": 40000"));
+}
+
+#[test]
+fn a_record_without_a_uuid_does_not_take_an_entry_that_is_renamed() {
+    let cluster = loaded(single(), &[TOP, &account("a", SUFFIX, 1, 1), &person("same", HASH)].concat());
+    let node = &cluster.nodes[0];
+    let input = [TOP, &account("c", SUFFIX, 1, 1), &person("a", HASH), &person("same", HASH)].concat();
+    succeeds(&mirror(node, &input, &[]), "1 entry added, 1 renamed, 2 unchanged");
+    assert_eq!(found(node, "(entryUUID=00000000-0000-4000-8000-000000000001)"), Some(1));
+    succeeds(&mirror(node, &input, &[]), "4 unchanged");
 }
 
 #[test]

@@ -3,29 +3,24 @@
 //! Deletions come first, because they free names and unique values. Renames follow. Contents come
 //! last and are compared anew, because the earlier steps also change the groups.
 //!
-//! A rename can be impossible, for example if two entries have swapped names. The later steps go
-//! by name alone, so they still write such an entry in the right place, with its UUID.
+//! A rename can be refused, for example if its new value is unique and still taken. The later
+//! steps go by name alone, so they still write such an entry in the right place, with its UUID.
 
+use super::rename::Renamer;
 use super::replay::{Item, Replay, sorter};
 use super::survey::{Mirror, each_below};
-use super::target::{MirrorError, Refusal, Target};
-use super::wanted::{Wanted, find_dn};
+use super::target::{MirrorError, Refusal, Target, attempt};
+use super::wanted::{Wanted, find_dn, stand_in};
 use crate::change::validate::has_value;
 use crate::command::{
     Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ExistingMode, Modify, ModifyDn, Operation,
 };
 use crate::error::OpErrorKind;
-use crate::tree::name::Name;
-use crate::tree::{dit, stored, tables};
-use crate::whole::bulk::{Ordinals, SortSpace, damaged};
+use crate::tree::{dit, stored};
+use crate::whole::bulk::{Ordinals, SortSpace};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::schema::AttrId;
-use bindery_store::Sorted;
 use prost::Message;
-
-/// An entry's id plus this number stands in for a required value during a swap. Digits suit nearly
-/// every syntax, and systems do not assign user or group ids this high.
-const STAND_IN_BASE: u64 = 4_000_000_000;
 
 impl Mirror {
     /// Makes the directory equal to the input, writing blocks of about `block_bytes`.
@@ -33,12 +28,12 @@ impl Mirror {
     /// # Errors
     /// Fails on an I/O error, if a change is refused, or if `target` fails. Earlier changes stay.
     pub fn converge(self, block_bytes: usize, target: &dyn Target) -> Result<(), MirrorError> {
-        let Mirror { space, mut input, mut tops, mut covered, staying, renames, tally } = self;
+        let Mirror { space, mut input, mut tops, mut covered, staying, keeping_uid, pairs, tally } = self;
         if tally.deleted > 0 {
             delete(&mut tops, &space, |id| covered.contains(id) && !staying.contains(id), tally.renamed > 0, target)?;
         }
         if tally.renamed > 0 {
-            rename(&mut input, renames.finish()?, &mut covered, target)?;
+            Renamer { covered: &mut covered, keeping_uid, target }.run(&mut input, pairs.finish()?)?;
             let mut named = Ordinals::default();
             input.retain(|_, item| {
                 if let Some(id) = find_dn(&target.view()?, &item.add.dn)? {
@@ -88,54 +83,6 @@ fn delete(
         }
     }
     Ok(())
-}
-
-/// Renames entries in the order of their new names, and adds the new parents that they need.
-fn rename(
-    input: &mut Replay,
-    mut renames: Sorted,
-    covered: &mut Ordinals,
-    target: &dyn Target,
-) -> Result<(), MirrorError> {
-    let mut has_next = renames.advance()?;
-    let mut ancestors: Vec<(Vec<u8>, Add)> = Vec::new();
-    input.retain(|key, Item { add, .. }| {
-        ancestors.retain(|(above, _)| key.starts_with(above));
-        if has_next && renames.record().0 == key {
-            let id = tables::parse_u64(renames.record().1).ok_or_else(damaged)?;
-            has_next = renames.advance()?;
-            for (_, parent) in ancestors.drain(..) {
-                if find_dn(&target.view()?, &parent.dn)?.is_none() {
-                    let dn = parent.dn.clone();
-                    let block = AddBlock { entries: vec![parent], mode: ExistingMode::Skip as i32 };
-                    attempt(Operation::AddBlock(block), target)?;
-                    // A later rename can carry it off to a place where it must be deleted.
-                    if let Some(id) = find_dn(&target.view()?, &dn)? {
-                        covered.insert(id);
-                    }
-                }
-            }
-            let view = target.view()?;
-            let new = Name::parse(&add.dn, view.schema())?.dn;
-            // An entry has often moved along with its parent.
-            if let Some(dn) = dit::dn_text(view.store(), id)?.filter(|dn| *dn != new.to_string()) {
-                let new_rdn = new.rdn().map(ToString::to_string).unwrap_or_default();
-                let new_superior = new.parent().map(|parent| parent.to_string());
-                let request = ModifyDn { dn, new_rdn, delete_old_rdn: true, new_superior };
-                // The entry's class may require the attribute of the old RDN.
-                if !attempt(Operation::ModifyDn(request.clone()), target)? {
-                    attempt(Operation::ModifyDn(ModifyDn { delete_old_rdn: false, ..request }), target)?;
-                }
-            }
-        }
-        ancestors.push((key.to_vec(), add));
-        Ok(true)
-    })
-}
-
-/// Returns whether the operation was applied. A later step makes up for a refusal, or reports it.
-fn attempt(operation: Operation, target: &dyn Target) -> Result<bool, MirrorError> {
-    Ok(target.write(operation)?.is_ok())
 }
 
 /// Writes the entries that differ. Leaves those in `input` that wait for a unique value.
@@ -227,9 +174,7 @@ fn release(rival: u64, unique: AttrId, wanted: &Wanted, target: &dyn Target) -> 
         };
         let mut modify = Modify { dn: dn.clone(), changes: vec![step(ChangeKind::Delete, attribute.values)] };
         if !attempt(Operation::Modify(modify.clone()), target)? {
-            modify
-                .changes
-                .push(step(ChangeKind::Add, vec![STAND_IN_BASE.saturating_add(rival).to_string().into_bytes()]));
+            modify.changes.push(step(ChangeKind::Add, vec![stand_in(rival).into_bytes()]));
             attempt(Operation::Modify(modify), target)?;
         }
     }

@@ -1,16 +1,17 @@
 //! Finds the differences between the input and the directory.
 //!
-//! Entries are paired by name if their UUIDs agree, or if the input has none. The rest are paired
-//! by UUID, which finds the renames, and then by name alone.
+//! Entries are paired by name if their UUIDs agree, or if the whole input has none. The rest are
+//! paired by UUID, which finds the renames, and then by name alone.
 
 use super::replay::{Item, Replay, sorter};
 use super::target::{Difference, MirrorError, Tally, Target};
-use super::wanted::{Wanted, find_dn, uuid};
+use super::wanted::{Wanted, find_dn, uid_in, uuid};
 use crate::change::{new_entry, unique};
 use crate::error::{OpError, OpErrorKind};
 use crate::search::walk::Walk;
 use crate::state::view::ReadView;
 use crate::tree::name::Name;
+use crate::tree::stored::Loaded;
 use crate::tree::{dit, stored};
 use crate::whole::bulk::{Ordinals, Problem, SortSpace};
 use crate::whole::incoming::Placed;
@@ -26,15 +27,17 @@ const GIVEN: u8 = 1;
 /// The input of a mirror, and its differences from the directory.
 pub struct Mirror {
     pub(super) space: SortSpace,
-    /// The input by normalised DN, parents first.
+    /// The input by normalised DN, parents first, with the entries that were paired at once.
     pub(super) input: Replay,
     /// The tops of the subtrees that the input covers.
     pub(super) tops: Replay,
     /// The ids of the entries in those subtrees, and of those among them that stay.
     pub(super) covered: Ordinals,
     pub(super) staying: Ordinals,
-    /// New normalised DN -> id of the entry to rename.
-    pub(super) renames: Sorter,
+    /// Those that stay, unless their rename replaces a `uid`.
+    pub(super) keeping_uid: Ordinals,
+    /// The other pairs: normalised DN in the input -> id of the stored entry.
+    pub(super) pairs: Sorter,
     pub(super) tally: Tally,
 }
 
@@ -44,9 +47,10 @@ impl Mirror {
     /// # Errors
     /// Fails on an I/O error, or if `target` does.
     pub fn survey(mut entries: Placed, space: &SortSpace, target: &dyn Target) -> Result<Mirror, MirrorError> {
-        let mut by_name = sorter(space, ".by-name");
+        let (mut by_name, mut has_uuids) = (sorter(space, ".by-name"), false);
         while let Some((line, add)) = entries.next()? {
             let key = Name::parse(&add.dn, target.view()?.schema())?.norm.key();
+            has_uuids |= add.attributes.iter().any(|own| own.description.eq_ignore_ascii_case("entryUUID"));
             by_name.push(&key, &Item { add, line, ..Item::default() }.encode_to_vec())?;
         }
         drop(entries);
@@ -56,11 +60,12 @@ impl Mirror {
             tops: Replay::new(space, ".tops")?,
             covered: Ordinals::default(),
             staying: Ordinals::default(),
-            renames: sorter(space, ".renames"),
+            keeping_uid: Ordinals::default(),
+            pairs: sorter(space, ".pairs"),
             tally: Tally::default(),
         };
         let (mut unpaired, mut rivals) = (sorter(space, ".unpaired"), Replay::new(space, ".rivals")?);
-        mirror.pair_by_name(by_name.finish()?, &mut unpaired, &mut rivals, target)?;
+        mirror.pair_by_name((by_name.finish()?, has_uuids), &mut unpaired, &mut rivals, target)?;
         let mut leaving = Replay::new(space, ".leaving")?;
         each_below(&mut mirror.tops, target, |view, id, dn| {
             mirror.covered.insert(id);
@@ -110,7 +115,7 @@ impl Mirror {
 
     fn pair_by_name(
         &mut self,
-        mut input: Sorted,
+        (mut input, has_uuids): (Sorted, bool),
         unpaired: &mut Sorter,
         rivals: &mut Replay,
         target: &dyn Target,
@@ -120,7 +125,6 @@ impl Mirror {
             let (item, view) = (Item::read(record)?, target.view()?);
             let (wanted, dn, line) = (Wanted::new(&view, &item.add)?, &item.add.dn, item.line);
             target.advance();
-            self.input.push(key, &item)?;
 
             let suffix_bytes = new_entry::naming_context(view.settings(), &wanted.name)?.norm.key().len();
             ancestors.retain(|above| key.starts_with(above));
@@ -143,22 +147,41 @@ impl Mirror {
             }
             let given = uuid(&wanted.entry, view.schema());
             let old = wanted.occupant.map(|id| stored::load_whole(view.store(), id)).transpose()?;
-            let old = old.filter(|old| given.is_none() || given == uuid(&old.entry, view.schema()));
-            let Some((id, old)) = wanted.occupant.zip(old) else {
-                let mut key = given.unwrap_or_default();
-                key.push(GIVEN);
-                unpaired.push(&key, &Item::named(dn, wanted.occupant).encode_to_vec())?;
-                continue;
-            };
-            self.staying.insert(id);
-            if wanted.other_spelling(&old).is_some() {
-                let from = dit::dn_text(view.store(), id)?.unwrap_or_default();
-                self.count(Difference::Rename { from: &from, to: dn }, target);
-            } else if wanted.equals(&old.entry, view.schema()) {
-                self.tally.unchanged += 1;
+            // A record without a UUID must wait, because another may have that of its occupant.
+            let old =
+                old.filter(|old| if given.is_some() { given == uuid(&old.entry, view.schema()) } else { !has_uuids });
+            let pair = wanted.occupant.zip(old);
+            if let Some((id, old)) = &pair {
+                self.compare(&view, (&wanted, dn), (*id, old), target)?;
             } else {
-                self.count(Difference::Replace(dn), target);
+                let waiting = match wanted.occupant {
+                    Some(id) => Item { id: Some(id), ..item.clone() },
+                    None => Item::named(dn, None),
+                };
+                unpaired.push(&[&given.unwrap_or_default()[..], &[GIVEN]].concat(), &waiting.encode_to_vec())?;
             }
+            self.input.push(key, &Item { id: pair.map(|(id, _)| id), ..item })?;
+        }
+        Ok(())
+    }
+
+    /// Counts the difference between a record and the stored entry that has its name.
+    fn compare(
+        &mut self,
+        view: &ReadView,
+        (wanted, dn): (&Wanted, &str),
+        (id, old): (u64, &Loaded),
+        target: &dyn Target,
+    ) -> Result<(), MirrorError> {
+        self.staying.insert(id);
+        self.keeping_uid.insert(id);
+        if wanted.other_spelling(old).is_some() {
+            let from = dit::dn_text(view.store(), id)?.unwrap_or_default();
+            self.count(Difference::Rename { from: &from, to: dn }, target);
+        } else if wanted.equals(&old.entry, view.schema()) {
+            self.tally.unchanged += 1;
+        } else {
+            self.count(Difference::Replace(dn), target);
         }
         Ok(())
     }
@@ -172,18 +195,26 @@ impl Mirror {
                 stored = item.id.map(|id| ([uuid, &[GIVEN]].concat(), id, item.add.dn));
             } else if let Some((_, id, from)) = stored.take().filter(|(partner, ..)| partner == key) {
                 self.staying.insert(id);
-                self.renames
-                    .push(&Name::parse(&item.add.dn, target.view()?.schema())?.norm.key(), &id.to_be_bytes())?;
+                let view = target.view()?;
+                let (old, new) = (Name::parse(&from, view.schema())?, Name::parse(&item.add.dn, view.schema())?);
+                let uids = uid_in(&old.dn, view.schema()).zip(uid_in(&new.dn, view.schema()));
+                if uids.is_none_or(|(old, new)| old.value() == new.value()) {
+                    self.keeping_uid.insert(id);
+                }
+                self.pairs.push(&new.norm.key(), &id.to_be_bytes())?;
                 self.count(Difference::Rename { from: &from, to: &item.add.dn }, target);
             } else {
                 rest.push(key, &item)?;
             }
         }
         rest.retain(|_, item| {
-            match item.id.filter(|occupant| !self.staying.contains(*occupant)) {
-                Some(occupant) => {
-                    self.staying.insert(occupant);
-                    self.count(Difference::Replace(&item.add.dn), target);
+            let view = target.view()?;
+            let wanted = item.id.map(|_| Wanted::new(&view, &item.add)).transpose()?;
+            let is_free = |id: &u64| self.covered.contains(*id) && !self.staying.contains(*id);
+            match wanted.as_ref().and_then(|wanted| Some((wanted, wanted.occupant.filter(is_free)?))) {
+                Some((wanted, id)) => {
+                    self.pairs.push(&wanted.name.norm.key(), &id.to_be_bytes())?;
+                    self.compare(&view, (wanted, &item.add.dn), (id, &stored::load_whole(view.store(), id)?), target)?;
                 }
                 None => self.count(Difference::Add(&item.add.dn), target),
             }

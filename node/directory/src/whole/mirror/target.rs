@@ -22,6 +22,11 @@ pub trait Target {
     fn advance(&self);
 }
 
+/// Returns whether the operation was applied. A later step makes up for a refusal, or reports it.
+pub(super) fn attempt(operation: Operation, target: &dyn Target) -> Result<bool, MirrorError> {
+    Ok(target.write(operation)?.is_ok())
+}
+
 /// The reason why an operation changed nothing.
 pub struct Refusal {
     pub error: OpError,

@@ -11,6 +11,7 @@ use crate::state::view::ReadView;
 use crate::tree::name::Name;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::tables::ROOT_ID;
+use bindery_model::dn::{Ava, Dn};
 use bindery_model::entry::Entry;
 use bindery_model::schema::{AttrId, Schema};
 use std::collections::BTreeSet;
@@ -21,6 +22,10 @@ const GENERATED: [&str; 6] =
 
 /// What `bindery account lock` sets.
 const LOCK: [&str; 2] = [DISABLED, "pwdAccountLockedTime"];
+
+/// An entry's id plus this number stands in for a name or a required value. Digits suit nearly
+/// every syntax, and systems do not assign user or group ids this high.
+const STAND_IN_BASE: u64 = 4_000_000_000;
 
 /// An entry of the input, as it would be stored.
 pub(super) struct Wanted {
@@ -93,6 +98,16 @@ impl Wanted {
 
 pub(super) fn find_dn(view: &ReadView, dn: &str) -> Result<Option<u64>, MirrorError> {
     Ok(view.id_of(&Name::parse(dn, view.schema())?.norm)?)
+}
+
+/// Returns the number that stands in for a name or a value of the entry `id`.
+pub(super) fn stand_in(id: u64) -> String {
+    STAND_IN_BASE.saturating_add(id).to_string()
+}
+
+/// Returns the `uid` in the RDN of `name`.
+pub(super) fn uid_in<'a>(name: &'a Dn, schema: &Schema) -> Option<&'a Ava> {
+    name.rdn()?.avas().iter().find(|ava| schema.attribute(ava.attribute()).is_some_and(|own| own.name() == "uid"))
 }
 
 pub(super) fn uuid(entry: &Entry, schema: &Schema) -> Option<Vec<u8>> {

@@ -1,0 +1,140 @@
+//! Gives the paired entries their names, so that they keep their locks and their references.
+//!
+//! An entry that is in the way steps aside, under a number for a name. It gets its own name later,
+//! or else is deleted. Outside groups follow a `uid` through renames, but not through a modify. So
+//! the number replaces a `uid` only if a rename or a deletion will take it away again.
+
+use super::replay::{Item, Replay};
+use super::target::{MirrorError, Target, attempt};
+use super::wanted::{find_dn, stand_in, uid_in};
+use crate::command::{Add, AddBlock, ExistingMode, ModifyDn, Operation};
+use crate::error::DirectoryError;
+use crate::index::record::{Kind, record_key};
+use crate::index::{IndexTypes, posting};
+use crate::state::view::ReadView;
+use crate::tree::name::Name;
+use crate::tree::{dit, stored, tables};
+use crate::whole::bulk::{Ordinals, damaged};
+use bindery_model::dn::{Ava, Dn, Rdn};
+use bindery_store::Sorted;
+
+pub(super) struct Renamer<'a> {
+    pub(super) covered: &'a mut Ordinals,
+    /// The entries whose `uid` no later rename or deletion takes away.
+    pub(super) keeping_uid: Ordinals,
+    pub(super) target: &'a dyn Target,
+}
+
+impl Renamer<'_> {
+    /// Renames entries in the order of their new names, and adds the new parents that they need.
+    /// Also moves back those that the rename of a parent has carried off.
+    pub(super) fn run(&mut self, input: &mut Replay, mut pairs: Sorted) -> Result<(), MirrorError> {
+        let mut has_next = pairs.advance()?;
+        // The records above this one that may be missing, and whether each is new.
+        let mut ancestors: Vec<(Vec<u8>, Add, bool)> = Vec::new();
+        input.retain(|key, Item { add, mut id, .. }| {
+            ancestors.retain(|(above, ..)| key.starts_with(above));
+            if has_next && pairs.record().0 == key {
+                id = Some(tables::parse_u64(pairs.record().1).ok_or_else(damaged)?);
+                has_next = pairs.advance()?;
+            }
+            if let Some(id) = id {
+                ancestors.drain(..).try_for_each(|(_, parent, is_new)| self.add_parent(parent, is_new))?;
+                if self.place(id, &add.dn)? {
+                    return Ok(true);
+                }
+            }
+            ancestors.push((key.to_vec(), add, id.is_none()));
+            Ok(true)
+        })
+    }
+
+    /// Returns whether the entry `id` now has the name `dn`.
+    fn place(&mut self, id: u64, dn: &str) -> Result<bool, MirrorError> {
+        if find_dn(&self.target.view()?, dn)? != Some(id) {
+            let new = self.make_room(dn, Some(id))?;
+            let (rdn, parent) = (new.rdn().map(Rdn::to_string).unwrap_or_default(), new.parent());
+            let rename = |drops_old| self.rename(id, &rdn, parent.as_ref(), drops_old);
+            // The class may require an attribute of the old RDN. An old uid must go anyway.
+            let drop_uid = || self.step_aside(id).and_then(|()| rename(true));
+            if !(rename(true)? || !self.keeping_uid.contains(id) && drop_uid()? || rename(false)?) {
+                // Otherwise a new record of that name would replace the entry, and get its UUID.
+                return self.step_aside(id).map(|()| false);
+            }
+        }
+        self.keeping_uid.insert(id);
+        Ok(true)
+    }
+
+    fn add_parent(&mut self, parent: Add, is_new: bool) -> Result<(), MirrorError> {
+        let dn = parent.dn.clone();
+        if is_new {
+            self.make_room(&dn, None)?;
+        }
+        if find_dn(&self.target.view()?, &dn)?.is_none() {
+            let block = AddBlock { entries: vec![parent], mode: ExistingMode::Skip as i32 };
+            attempt(Operation::AddBlock(block), self.target)?;
+            // A later rename can carry it off to a place where it must be deleted.
+            if let Some(id) = find_dn(&self.target.view()?, &dn)? {
+                self.covered.insert(id);
+                self.keeping_uid.insert(id);
+            }
+        }
+        Ok(())
+    }
+
+    /// Frees the name `dn` for the entry `comer`, and its `uid` if the holder will give that up.
+    fn make_room(&self, dn: &str, comer: Option<u64>) -> Result<Dn, MirrorError> {
+        let view = self.target.view()?;
+        let name = Name::parse(dn, view.schema())?.dn;
+        let mut others = holders(&view, &name)?;
+        others.retain(|id| Some(*id) != comer && !self.keeping_uid.contains(*id));
+        others.into_iter().try_for_each(|id| self.step_aside(id))?;
+        find_dn(&self.target.view()?, dn)?.map_or(Ok(()), |id| self.step_aside(id))?;
+        Ok(name)
+    }
+
+    /// The top of a covered subtree stays, because no later step or run would find it again.
+    fn step_aside(&self, id: u64) -> Result<(), MirrorError> {
+        let view = self.target.view()?;
+        let loaded = stored::load(view.store(), id)?;
+        let name = Name::parse(&loaded.rdn, view.schema())?.dn;
+        let Some(rdn) = name.rdn().filter(|_| self.covered.contains(loaded.parent)) else { return Ok(()) };
+        let uid = uid_in(&name, view.schema()).filter(|_| !self.keeping_uid.contains(id));
+        let Some(replaced) = uid.or(rdn.avas().first()) else { return Ok(()) };
+        let number = format!("{}={}", replaced.attribute(), stand_in(id));
+        if uid.is_none() {
+            // An attribute such as dc can have only one value.
+            if !self.rename(id, &number, None, false)? {
+                self.rename(id, &number, None, true)?;
+            }
+            return Ok(());
+        }
+        // The other parts keep their values, and then leave the name, so that the last rename
+        // cannot fail for the sake of one of them.
+        let others = rdn.avas().iter().filter(|ava| *ava != replaced).map(Ava::to_string);
+        let whole = others.chain([number.clone()]).collect::<Vec<_>>().join("+");
+        if self.rename(id, &whole, None, true)? && whole != number {
+            self.rename(id, &number, None, false)?;
+        }
+        Ok(())
+    }
+
+    fn rename(&self, id: u64, rdn: &str, parent: Option<&Dn>, delete_old_rdn: bool) -> Result<bool, MirrorError> {
+        let Some(dn) = dit::dn_text(self.target.view()?.store(), id)? else { return Ok(false) };
+        let request = ModifyDn { dn, new_rdn: rdn.to_owned(), delete_old_rdn, new_superior: parent.map(Dn::to_string) };
+        attempt(Operation::ModifyDn(request), self.target)
+    }
+}
+
+/// Returns the entries that have the `uid` in the RDN of `name`, if an index can tell.
+fn holders(view: &ReadView, name: &Dn) -> Result<Vec<u64>, DirectoryError> {
+    let schema = view.schema();
+    let list = || {
+        let uid = schema.attribute("uid")?;
+        let key = uid.equality?.normalize(uid_in(name, schema)?.value(), schema).ok()?;
+        Some((view.indexes().ready(uid.id, IndexTypes::EQUALITY)?, record_key(Kind::Equality, &key)))
+    };
+    let Some((tree, key)) = list() else { return Ok(Vec::new()) };
+    Ok(posting::read(view.store(), tree, &key, 0)?.iter_from(0).collect())
+}
