@@ -169,7 +169,8 @@ fn u32_a_load_changes_the_base_dn_and_a_dump_can_keep_lines_whole() {
     let ldif = format!(
         "dn: dc=old\nobjectClass: domain\ndc: old\n\ndn:: Y249ZyxkYz1vbGQ=\nobjectClass: groupOfUniqueNames\n\
          objectClass: labeledURIObject\nuniqueMember: cn={long}, DC=O\n ld#'1'B\nuniqueMember: cn=a,dc=bold\n\
-         description: dc=old\nlabeledURI: ldap:///ou=a%20b,dc=old??one\n"
+         description: dc=old\nlabeledURI: ldap:///ou=a%20b,dc=old??one\n\
+         labeledURI: ldap:///??sub?(|(manager=cn=a%20b,dc=old)(title=dc=old))\n"
     );
     fails(&try_load(node, &ldif, &["--base", SUFFIX]), "OLD=NEW");
     let options = ["--mirror", "--base", &format!("dc=old={SUFFIX}")];
@@ -178,6 +179,7 @@ fn u32_a_load_changes_the_base_dn_and_a_dump_can_keep_lines_whole() {
     let dump = node.admin_ok(&["dump", "--no-wrap"]);
     has(&dump, &format!("uniqueMember: cn={long},{SUFFIX}#'1'B\nuniqueMember: cn=a,dc=bold\ndescription: dc=old\n"));
     has(&dump, &format!("ldap:///ou=a%20b,{SUFFIX}??one\n"));
+    has(&dump, &format!("ldap:///??sub?(|(manager=cn=a%20b,{SUFFIX})(title=dc=old))\n"));
 }
 
 #[test]

@@ -5,13 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bindery_model::dn::{Dn, NormDn};
+use bindery_model::filter::Filter;
 use bindery_model::ldif::AttributeLine;
 use bindery_model::schema::Schema;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
 
 /// The start of a URL that refers to this server, as in a dynamic group.
 const LOCAL_URL: &[u8] = b"ldap:///";
-/// The characters to escape in the DN of a URL (RFC 4516 2.1).
+/// The positions of two parts of a URL, between its question marks.
+const URL_DN: usize = 0;
+const URL_FILTER: usize = 3;
+/// The characters to escape in a part of a URL (RFC 4516 2.1).
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'?').add(b'\\');
 
 /// An old base and its replacement.
@@ -88,9 +92,27 @@ impl Rebase {
     }
 
     fn url(&self, value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
-        let url = value.strip_prefix(LOCAL_URL)?;
-        let (dn, rest) = url.split_at(url.iter().position(|byte| *byte == b'?').unwrap_or(url.len()));
-        let moved = self.moved(&percent_decode(dn).collect::<Vec<u8>>(), schema)?.1.to_string();
-        Some([LOCAL_URL, utf8_percent_encode(&moved, ESCAPED).to_string().as_bytes(), rest].concat())
+        let move_part = |(at, part): (usize, &[u8])| {
+            let text = Cow::from(percent_decode(part));
+            let moved = match at {
+                URL_DN => self.moved(&text, schema).map(|(_, dn)| dn.to_string()),
+                URL_FILTER => self.filter(&text, schema),
+                _ => None,
+            };
+            moved.map_or_else(|| part.to_vec(), |moved| utf8_percent_encode(&moved, ESCAPED).to_string().into_bytes())
+        };
+        let parts = value.strip_prefix(LOCAL_URL)?.split(|byte| *byte == b'?');
+        Some([LOCAL_URL, &parts.enumerate().map(move_part).collect::<Vec<_>>().join(&b'?')].concat())
+    }
+
+    /// Returns `None` unless the filter names an entry at or below the old base.
+    fn filter(&self, text: &[u8], schema: &Schema) -> Option<String> {
+        let filter = Filter::parse(str::from_utf8(text).ok()?).ok()?;
+        let moved = filter.map_values(&|description, value| {
+            let name = description.and_then(|description| description.split(|byte| *byte == b';').next());
+            let is_dn = name.and_then(|name| schema.attribute(name)).is_some_and(|own| own.syntax.is_dn_valued());
+            is_dn.then(|| self.reference(value, schema)).flatten().unwrap_or_else(|| value.to_vec())
+        });
+        (moved != filter).then(|| moved.to_string())
     }
 }
