@@ -57,6 +57,43 @@ fn account_show_names_every_obstacle_to_a_login() {
     assert!(!node.admin_ok(&["account", "show", &dn("keys")]).contains("locked"));
     node.admin_ok(&["account", "lock", &dn("keys")]);
     has(&node.admin_ok(&["account", "show", &dn("keys")]), "also locked");
+    has(&text(&node.admin(&["account", "unlock", &dn("ended")])), "still cannot log in: its pwdEndTime");
+    load(node, &person("early", &format!("{HASH}\npwdStartTime: 29990101000000Z")));
+    has(&node.admin_ok(&["account", "show", &dn("early")]), "pwdStartTime lies ahead");
+    load(node, &person("typo", &format!("{HASH}\npwdPolicySubentry: cn=polcy,dc=example,dc=com")));
+    has(&node.admin_ok(&["account", "show", &dn("typo")]), "no policy applies");
+}
+
+#[test]
+fn a_name_cannot_carry_a_password_past_the_policy() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["access", "set", &file(node, "rules", "access to * by users write by anonymous auth")]);
+    let mut client = login(node, "u0");
+    for rdn in ["uid=u0+userPassword=abc", "2.5.4.35=abc"] {
+        client.modify_dn(&dn("u0"), rdn, false, None).unwrap().is(53);
+        let person = [("objectClass", &["inetOrgPerson"][..]), ("cn", &["c"]), ("sn", &["s"])];
+        client.add(&format!("{rdn},{}", dn("u0")), &person).unwrap().is(53);
+    }
+    client.modify_dn(&dn("u0"), "uid=u0+sn=userPassword", false, None).unwrap().ok();
+}
+
+#[test]
+fn a_policy_holds_on_connections_that_allow_no_login() {
+    let own = person("u1", &format!("{HASH}\npwdPolicySubentry: cn=policy,dc=example,dc=com"));
+    let cluster = loaded(single(), &(people(1) + &own));
+    let node = &cluster.nodes[0];
+    set_policy(node, "pwdCheckQuality: 2\npwdMinLength: 10\n");
+    node.admin_ok(&["config", "unset", "password.policy"]);
+    let rules = format!(
+        "access to dn.base=\"{}\" attrs=userPassword by anonymous tls_ssf=128 auth by users write\n\
+         access to * by users read by anonymous auth",
+        dn("u1")
+    );
+    node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
+    login(node, "u0").modify(&dn("u1"), &[(Replace, "userPassword", &["abc"])]).unwrap().is(19);
+    let shown = node.admin_ok(&["account", "show", &dn("u1")]);
+    assert!(shown.contains("cn=policy") && !shown.contains("no password"), "{shown}");
 }
 
 #[test]

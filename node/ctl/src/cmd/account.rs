@@ -94,6 +94,13 @@ pub(crate) async fn run(args: AccountArgs) -> Result<(), CtlError> {
         AccountAction::Unlock { dn } => {
             let request = UnlockAccountRequest { dn: dn.clone() };
             let changed = connection.change(request, Client::unlock_account).await?.changed;
+            // The unlock has succeeded, even if this fails.
+            if let Ok(after) = connection.read(GetAccountRequest { dn: dn.clone() }, Client::get_account).await
+                && after.state() == AccountState::Locked
+                && !after.reason.is_empty()
+            {
+                output::note(&format!("warning: {dn} still cannot log in: {}", after.reason));
+            }
             match args.format.output {
                 Format::Json => output::json(&serde_json::json!({ "changed": changed })),
                 Format::Table if changed => output::line(&format!("{dn} is unlocked, and its failed logins are reset")),

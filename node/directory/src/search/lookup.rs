@@ -185,8 +185,9 @@ impl ReadView {
         let telling = [b"pwdPolicySubentry", DISABLED.as_bytes()].map(|name| schema.attribute_id(name));
         let parent = self.with_entry(id, |entry| {
             entry.rdn().clone_into(&mut dn);
+            // The policy also governs changes over connections on which the account cannot log in.
+            has_account |= entry.operational_attributes().any(|own| telling.contains(&Some(own.id())));
             if let Some(password) = password {
-                has_account |= entry.operational_attributes().any(|own| telling.contains(&Some(own.id())));
                 for own in entry.attribute(password) {
                     let options = own.description().options;
                     let is_usable =

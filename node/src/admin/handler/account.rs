@@ -25,19 +25,31 @@ pub fn show(view: &ReadView, dn: &str, now_us: i64, passes_through: bool) -> Res
         // The error from `locate` names the nearest existing ancestor.
         view.locate(dn, &Identity::Admin).map_err(convert::of_refusal)?;
     }
-    let Some(BindTarget { identity: Identity::User { dn, .. }, passwords, account }) = target else {
+    let Some(BindTarget { identity: Identity::User { dn, id }, mut passwords, account }) = target else {
         return Err(Status::invalid_argument(
             "no password policy governs the administrator; see \"bindery config show\"",
         ));
     };
     let mut reply = GetAccountReply { dn, ..GetAccountReply::default() };
+    let failed = |error: DirectoryError| Status::internal(error.to_string());
     if let Some(account) = &account {
-        let failed = |error: DirectoryError| Status::internal(error.to_string());
         if let Some(id) = account.policy_id {
             reply.policy = view.dn_of(id).map_err(failed)?.unwrap_or_default();
             reply.warnings = view.password_checker(id).map_err(failed)?.warnings;
         }
         describe(account, now_us, &mut reply);
+    }
+    if reply.policy.is_empty()
+        && let Some(named) = view.stored_values(id, "pwdPolicySubentry").map_err(failed)?.first()
+    {
+        let named = String::from_utf8_lossy(named);
+        reply.warnings.push(format!("no policy applies, because pwdPolicySubentry names {named}, which is not one"));
+    }
+    if passwords.is_empty() && view.rules_need_peer() {
+        passwords = view.stored_values(id, "userPassword").map_err(failed)?;
+        if !passwords.is_empty() {
+            reply.warnings.push("the access rules allow logins at most on some connections".to_owned());
+        }
     }
     let defects: Option<Vec<String>> = passwords.iter().map(|stored| defect(stored, passes_through)).collect();
     reply.reason = match &defects {
@@ -45,10 +57,7 @@ pub fn show(view: &ReadView, dn: &str, now_us: i64, passes_through: bool) -> Res
             "the entry has no userPassword, or no access rule grants \"by anonymous auth\" on it".to_owned()
         }
         Some(defects) => format!("{}; set a new one with \"bindery passwd\"", defects.join("; ")),
-        None if account.as_ref().is_some_and(|account| has_ended(account, now_us)) => {
-            "its pwdEndTime has passed; change or delete that attribute".to_owned()
-        }
-        None => String::new(),
+        None => account.as_ref().and_then(|account| lock_reason(account, now_us)).unwrap_or_default().to_owned(),
     };
     if defects.is_some() && account.as_ref().is_some_and(|account| state(account, now_us) == AccountState::Locked) {
         reply.reason.push_str("; the account is also locked");
@@ -77,9 +86,16 @@ fn defect(stored: &[u8], passes_through: bool) -> Option<String> {
     })
 }
 
-/// Returns whether the account has a lock that `account unlock` does not lift.
-fn has_ended(account: &Account, now_us: i64) -> bool {
-    account.state.ends_us.is_some_and(|end| now_us >= end) && state(account, now_us) == AccountState::Locked
+/// Explains a lock that comes neither from failed logins nor from `account lock`.
+fn lock_reason(Account { policy, state, .. }: &Account, now_us: i64) -> Option<&'static str> {
+    policy.lock(state, now_us)?;
+    if state.ends_us.is_some_and(|end| now_us >= end) {
+        Some("its pwdEndTime has passed; change or delete that attribute")
+    } else if state.begins_us.is_some_and(|start| now_us < start) {
+        Some("its pwdStartTime lies ahead; change or delete that attribute")
+    } else {
+        policy.is_idle(state, now_us).then_some("it has been idle for longer than pwdMaxIdle; unlock it")
+    }
 }
 
 fn state(Account { policy, state, .. }: &Account, now_us: i64) -> AccountState {

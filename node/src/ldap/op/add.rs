@@ -30,6 +30,7 @@ pub async fn add(
         attributes.push((description, values));
     }
     let mut request = add::AddRequest { dn: dn_text(request.dn)?, attributes };
+    password::check_name(connection, &view, &request.dn)?;
     if !request.attributes.iter().any(|(name, _)| password::is_password(&view, name)) {
         return Ok(add::prepare_with(&view, &connection.identity, request, leniency)?);
     }

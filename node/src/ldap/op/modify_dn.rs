@@ -4,6 +4,7 @@ use bindery_directory::command::Command;
 use bindery_directory::op::modify_dn;
 use bindery_wire::request::ModifyDnRequest;
 
+use super::password;
 use super::request::{dn_text, require_here};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
@@ -18,7 +19,9 @@ pub fn modify_dn(
     for dn in std::iter::once(request.dn).chain(request.new_superior) {
         require_here(connection, dn, controls)?;
     }
-    Ok(modify_dn::prepare(&connection.latest(), &connection.identity, convert(request)?)?)
+    let (view, request) = (connection.latest(), convert(request)?);
+    password::check_name(connection, &view, &request.new_rdn)?;
+    Ok(modify_dn::prepare(&view, &connection.identity, request)?)
 }
 
 fn convert(request: &ModifyDnRequest<'_>) -> Result<modify_dn::ModifyDnRequest, Answer> {

@@ -4,7 +4,7 @@ use bindery_directory::command::{Add, ChangeKind, PasswordEvent};
 use bindery_directory::op::{account, add, modify};
 use bindery_directory::password_policy::{Account, PasswordPolicy, PasswordRefusal, QualityCheck};
 use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, OpErrorKind, ReadView, Screen};
-use bindery_model::dn::Dn;
+use bindery_model::dn::{Dn, Rdn};
 use bindery_model::password;
 use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::{Request, Scope};
@@ -50,6 +50,21 @@ fn check_stored(connection: &Connection, new: &[Vec<u8>], count: usize) -> Resul
         return Err(Answer::unwilling(format!("an entry has at most {VALUES_MAX} passwords")));
     }
     Ok(())
+}
+
+/// Refuses a new name whose RDN has a password. The entry would get that value unhashed, and
+/// unseen by the policy. The administrator is exempt.
+pub(super) fn check_name(connection: &Connection, view: &ReadView, name: &str) -> Result<(), Answer> {
+    if connection.identity == Identity::Admin {
+        return Ok(());
+    }
+    // A malformed name is reported later.
+    match Rdn::parse_first(name, None) {
+        Ok((rdn, _)) if rdn.avas().iter().any(|ava| is_password(view, ava.attribute())) => {
+            Err(Answer::unwilling("a password cannot be part of a name: use another attribute in the RDN"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks the passwords of a new entry against the policy that will govern it.
@@ -237,7 +252,7 @@ async fn judge_steps(
     }
     judge_new(connection, view, &target, &new, old_given, false).await?;
     let has_policy = target.account.as_ref().is_some_and(|account| account.policy_id.is_some());
-    if has_policy && is_owner(connection, &target) && !target.passwords.is_empty() {
+    if has_policy && is_owner(connection, &target) && has_password(view, &target)? {
         require_removal(view, request)?;
     }
     Ok(())
@@ -246,6 +261,12 @@ async fn judge_steps(
 fn is_owner(connection: &Connection, target: &BindTarget) -> bool {
     let Identity::User { id, .. } = &target.identity else { return false };
     matches!(&connection.identity, Identity::User { id: own, .. } if own == id)
+}
+
+/// `target` lists only the passwords with which this connection could log in.
+fn has_password(view: &ReadView, target: &BindTarget) -> Result<bool, DirectoryError> {
+    let Identity::User { id, .. } = target.identity else { return Ok(false) };
+    Ok(!view.stored_values(id, "userPassword")?.is_empty())
 }
 
 /// Fails if the request would keep all stored passwords. Apply takes any modify of the attribute
@@ -326,7 +347,7 @@ pub(super) async fn judge_new(
         policy.owner_may_change(state, connection.server.accounts.now_us())?;
         // This covers plain deletions too. Otherwise a client could bypass the rule by deleting
         // the password first.
-        if policy.safe_modify && !old_given && !target.passwords.is_empty() {
+        if policy.safe_modify && !old_given && has_password(view, target)? {
             return Err(PasswordRefusal::OldPasswordMissing.into());
         }
     }
