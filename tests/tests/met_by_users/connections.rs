@@ -1,10 +1,12 @@
 //! LDAP connections: keepalive, limits, the access log and the memory of large requests.
 
 use std::net::TcpStream;
+use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
-use bindery_wire::oid::extended::START_TLS;
+use bindery_wire::extended::PasswordModifyRequest;
+use bindery_wire::oid::extended::{PASSWORD_MODIFY, START_TLS};
 use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::support::*;
@@ -37,6 +39,27 @@ fn u12_the_access_log_has_start_tls_and_counts_the_root_dse() {
     let log = node.output();
     has(&log, START_TLS);
     has(&log.lines().find(|line| line.contains("(objectClass=*)")).unwrap().replace("\":", "="), "entries=1");
+}
+
+#[test]
+fn the_access_log_has_a_search_that_its_client_cuts_off_and_the_target_of_a_new_password() {
+    // The answer must exceed the buffers of the sockets.
+    let padded = people(400).replace("\nsn: ", &format!("\ndescription: {}\nsn: ", "x".repeat(50_000)));
+    let cluster = loaded(single(), &padded);
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "log.access", "on"]);
+    let mut change = Vec::new();
+    PasswordModifyRequest { user: Some(dn("u7").as_bytes()), ..Default::default() }.write(&mut change);
+    eventually(node, |node| {
+        Client::admin(node.ldap).unwrap().extended(PASSWORD_MODIFY, Some(&change)).unwrap().ok();
+        node.output().lines().any(|line| line.contains(PASSWORD_MODIFY) && line.contains(&dn("u7")))
+    });
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.send_search(&search(SUFFIX, "(sn=*)")).unwrap();
+    client.receive().unwrap();
+    std::thread::sleep(Duration::from_millis(300));
+    drop(client);
+    eventually(node, |node| node.output().lines().any(|line| line.contains("(sn=*)") && line.contains("canceled")));
 }
 
 #[test]

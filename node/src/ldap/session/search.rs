@@ -25,6 +25,15 @@ impl Session {
         Box::pin(self.run_costly(search, slice)).await
     }
 
+    /// Passes on the outcome of sending what `slice` has found. A search whose client has gone
+    /// must still appear in the access log, with the entries that it was sent.
+    fn sent(&mut self, search: &mut impl Sliced, slice: &Slice, outcome: Result<(), End>) -> Result<(), End> {
+        if outcome.is_err() && matches!(slice, Slice::More | Slice::Large(_)) {
+            search.query().account(&mut self.connection, &Answer::canceled());
+        }
+        outcome
+    }
+
     /// Continues after a first `slice` that took a turn or did not finish the search.
     async fn run_costly(&mut self, search: &mut impl Sliced, mut slice: Slice) -> Result<Slice, End> {
         let server = self.connection.server.clone();
@@ -33,7 +42,8 @@ impl Session {
         // serve the requests that arrive from now on.
         self.connection.forget_view();
         loop {
-            search.wait(self.flush()).await?;
+            let outcome = search.wait(self.flush()).await;
+            self.sent(search, &slice, outcome)?;
             // Every connection may be waiting for a turn, and no budget covers their buffers.
             self.connection.output = Vec::new();
             client_threads::expect_long_work();
@@ -83,7 +93,8 @@ impl Session {
             // The large entry is now in the output buffer. Send it before releasing its permit.
             if outgoing.is_some() {
                 // Enforce the minimum rate, because other clients may be waiting for the memory.
-                search.wait(self.flush_within(large_message_time(self.connection.output.len()))).await?;
+                let outcome = search.wait(self.flush_within(large_message_time(self.connection.output.len()))).await;
+                self.sent(search, &slice, outcome)?;
                 search.query().allow_large(0);
             }
         }

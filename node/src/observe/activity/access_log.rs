@@ -10,6 +10,8 @@ use bindery_directory::access::is_secret;
 use bindery_directory::{Identity, Scope};
 use bindery_model::filter::Filter;
 use bindery_model::schema::Schema;
+use bindery_wire::extended::PasswordModifyRequest;
+use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::{ChangeOperation, Request};
 use bindery_wire::result_code::ResultCode;
 
@@ -95,7 +97,14 @@ pub fn describe(request: &Request<'_>) -> String {
             }
             what
         }
-        Request::Extended(extended) => word(extended.name),
+        Request::Extended(extended) => {
+            let change =
+                (extended.name == PASSWORD_MODIFY.as_bytes()).then(|| PasswordModifyRequest::decode(extended.value));
+            match change.and_then(|change| change.ok()?.user) {
+                Some(user) => format!("{} {:?}", word(extended.name), text(user)),
+                None => word(extended.name),
+            }
+        }
         Request::Unbind | Request::Abandon(_) => String::new(),
     }
 }

@@ -10,8 +10,10 @@ use bindery_wire::tag::ResponseTag;
 
 /// Enough for most threads to have their own shard. Sharing one is slower, but still correct.
 const SHARDS: usize = 16;
-/// All registered result codes but one are below this. Higher codes are counted as `other`.
-const CODES: usize = 124;
+/// The registered result codes are below this one. It takes the count of `noOperation`, and higher
+/// codes are counted as `other`.
+const NO_OPERATION_SLOT: u32 = 124;
+const CODES: usize = NO_OPERATION_SLOT as usize + 1;
 /// The upper bounds of the histogram buckets range from 2^4 to 2^24 microseconds (16 us to 17 s).
 const FIRST_BOUND_LOG2: u32 = 4;
 /// The number of histogram buckets, including the unbounded last one.
@@ -112,8 +114,12 @@ impl Operations {
     /// nor allocates.
     pub fn answered(&self, operation: Operation, code: ResultCode, took: Duration) {
         let counters = &self.shard().operations[operation as usize];
-        let code = usize::try_from(code.0).ok().filter(|code| *code < CODES).unwrap_or(ResultCode::OTHER.0 as usize);
-        counters.by_code[code].fetch_add(1, Ordering::Relaxed);
+        let slot = match code {
+            ResultCode(code @ ..NO_OPERATION_SLOT) => code,
+            ResultCode::NO_OPERATION => NO_OPERATION_SLOT,
+            _ => ResultCode::OTHER.0,
+        };
+        counters.by_code[slot as usize].fetch_add(1, Ordering::Relaxed);
         counters.by_time[bucket(took)].fetch_add(1, Ordering::Relaxed);
         counters.time_ns.fetch_add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
@@ -149,8 +155,11 @@ impl Operations {
             let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
             OperationTotals {
                 operation,
-                by_code: (0..CODES as u32)
-                    .map(|code| (ResultCode(code), sum(&|shard| load(&shard.operations[at].by_code[code as usize]))))
+                by_code: (0..NO_OPERATION_SLOT)
+                    .map(ResultCode)
+                    .chain([ResultCode::NO_OPERATION])
+                    .enumerate()
+                    .map(|(slot, code)| (code, sum(&|shard| load(&shard.operations[at].by_code[slot]))))
                     .filter(|(_, count)| *count > 0)
                     .collect(),
                 by_time: std::array::from_fn(|bucket| sum(&|shard| load(&shard.operations[at].by_time[bucket]))),
@@ -239,6 +248,7 @@ mod tests {
                 scope.spawn(|| {
                     operations.answered(Operation::Search, ResultCode::SUCCESS, Duration::from_millis(1));
                     operations.answered(Operation::Bind, ResultCode(4_096), Duration::from_secs(60));
+                    operations.answered(Operation::Add, ResultCode::NO_OPERATION, Duration::ZERO);
                     operations.sent(3);
                 });
             }
@@ -249,6 +259,7 @@ mod tests {
         assert_eq!(search.by_code, [(ResultCode::SUCCESS, threads)]);
         assert_eq!((search.count(), search.time), (threads, Duration::from_millis(threads)));
         assert_eq!(totals.operations[Operation::Bind as usize].by_code, [(ResultCode::OTHER, threads)]);
+        assert_eq!(totals.operations[Operation::Add as usize].by_code, [(ResultCode::NO_OPERATION, threads)]);
         assert_eq!(totals.entries, 3 * threads);
     }
 }
