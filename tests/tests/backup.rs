@@ -225,6 +225,7 @@ fn a_deleted_subtree_is_restored_from_a_backup() {
         let output = Command::new(binary()).args(["dump", "--from", text(&backup)]).args(arguments).output();
         output.expect("bindery runs")
     };
+    assert!(!offline(&["-o", text(&backup)]).status.success(), "the dump would replace the backup");
     assert!(offline(&["--base", &base, "-o", text(&lost)]).status.success());
     assert!(std::fs::read_to_string(&lost).expect("a file") == expected);
     node.admin_ok(&["load", text(&lost)]);

@@ -228,19 +228,14 @@ impl admin_server::Admin for AdminService {
         let mut added = 0;
         for definition in &definitions {
             let types = convert::index_types(definition)?;
-            let present = view
-                .schema()
-                .attribute(&definition.attribute)
-                .and_then(|attribute| view.indexes().find(attribute.id))
-                .map(|index| index.maintained())
-                .unwrap_or_default();
-            let missing = types.without(present);
+            let refused = |error| convert::of_refusal_at(&definition.source, error);
+            let missing = index_change::missing(&view, &definition.attribute, types).map_err(refused)?;
             if missing.is_empty() {
                 continue;
             }
             added += convert::index_kinds(missing).count();
             let command = index_change::prepare_add(&view, &Identity::Admin, &definition.attribute, missing);
-            commands.push(command.map_err(|error| convert::of_refusal_at(&definition.source, error))?);
+            commands.push(command.map_err(refused)?);
         }
         for command in commands {
             self.write(command).await?;

@@ -131,3 +131,17 @@ fn u139_client_ca_also_guards_plain_listeners() {
     node.start();
     eventually(node, |node| Client::admin(node.ldap).is_ok());
 }
+
+#[test]
+fn certs_warns_about_a_foreign_authority_that_expires_first() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let folder = node.directory.to_str().unwrap();
+    for (days, warns) in [(20, true), (800, false)] {
+        let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ca.key";
+        openssl(node, &format!("req -x509 {key} -subj /CN=ca -days {days} -out ca.crt"));
+        let output = bindery(&["certs", "init", folder, "node1"]).output().unwrap();
+        succeeds(&output, "new certificate");
+        assert_eq!(text(&output).contains("days left; renew it"), warns);
+    }
+}

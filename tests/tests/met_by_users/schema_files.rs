@@ -247,3 +247,12 @@ fn schema_index_and_access_files_are_read_however_they_were_saved() {
     let sample = "access to  attrs=cn \\\n  by dn=\"cn=Jörg M\" write\n  # by * read\n  by users read\n";
     check(sample, &["access", "set"], &["access", "show"], &["access", "preset", "users", "--force"]);
 }
+
+#[test]
+fn index_types_that_an_attribute_cannot_have_are_not_counted_and_do_not_fail_a_repeat() {
+    let cluster = loaded(single(), TOP);
+    let add = |types| cluster.nodes[0].admin(&["index", "add", "title", types]);
+    succeeds(&add("eq,ordering"), "1 index added");
+    succeeds(&add("eq,ordering"), "nothing to do");
+    fails(&add("ordering"), "allow none of these");
+}

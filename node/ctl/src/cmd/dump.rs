@@ -10,7 +10,7 @@ use super::receive::{Part, Source};
 pub use super::sink::Sink;
 use crate::connect::{Client, ConnectArgs};
 use crate::error::CtlError;
-use crate::output::{self, grouped};
+use crate::output;
 
 /// Export the directory as LDIF
 ///
@@ -61,15 +61,19 @@ impl DumpArgs {
     /// Opens the output.
     ///
     /// # Errors
-    /// The file cannot be created.
+    /// The file cannot be created, or is the backup that is being read.
     pub fn sink(&self) -> Result<Sink, CtlError> {
+        let real = |path: &Option<PathBuf>| path.as_ref()?.canonicalize().ok();
+        if real(&self.from).is_some_and(|backup| Some(backup) == real(&self.out)) {
+            return Err(CtlError::Usage("the dump would replace the backup; name another file with -o".to_owned()));
+        }
         Sink::open(self.out.as_deref())
     }
 
     /// Prints the number of entries to standard error if `--out` was given.
     pub fn tell(&self, entries: u64) {
         if let Some(out) = &self.out {
-            output::note(&format!("{} entries written to {}", grouped(entries), out.display()));
+            output::note(&format!("{} written to {}", output::counted(entries, "entry", "entries"), out.display()));
         }
     }
 }

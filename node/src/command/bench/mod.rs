@@ -191,7 +191,7 @@ pub fn main(args: BenchArgs) -> u8 {
 /// Returns the parts of [`Task::Test008`], which share the rate of `whole` by their connections.
 fn test008(whole: &Plan) -> Vec<Plan> {
     let all: u32 = TEST008.iter().map(|(_, connections)| connections).sum();
-    let share = |connections: u32| whole.rate_per_s.map(|rate| (rate / all * connections).max(1));
+    let share = |connections: u32| whole.rate_per_s.map(|rate| (rate.saturating_mul(connections) / all).max(1));
     TEST008
         .map(|(kind, connections)| Plan { kind, connections, rate_per_s: share(connections), ..whole.clone() })
         .into()

@@ -25,6 +25,8 @@ const DEFAULT_CLUSTER: &str = "bindery";
 const AUTHORITY_DAYS: u32 = 3650;
 /// The CA is renewed early, so that every client can get the new certificate in time.
 const AUTHORITY_RENEW_BELOW_DAYS: i64 = 730;
+/// By default, the next renewal of a certificate comes too late for a CA with fewer days.
+const FOREIGN_WARN_BELOW_DAYS: i64 = 365;
 /// Every client supports this algorithm, and it signs quickly.
 const KEY_ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 /// Certificates are backdated by this much to allow for clock skew.
@@ -153,6 +155,14 @@ impl Authority {
         let path = dir.join("ca.crt");
         let present = Authority::new(&path, Authority::read_key(dir)?)?;
         if !present.expires_soon {
+            // Nodes watch only their own certificates, and a foreign CA is not renewed here.
+            let days = show::read(&path)?.days_left().max(0);
+            if days < FOREIGN_WARN_BELOW_DAYS {
+                output::say(&format!(
+                    "warning: {} has {days} days left; renew it, or LDAP clients will refuse what it has signed",
+                    path.display()
+                ));
+            }
             return Ok(present);
         }
         let key = Authority::read_key(dir)?;

@@ -39,6 +39,15 @@ pub fn prepare_add(
     Ok(Command::new(identity, Operation::IndexAdd(change)))
 }
 
+/// Returns those of `types` that `attribute` supports and does not have yet.
+///
+/// # Errors
+/// Fails if the attribute is undefined, or if its matching rules support none of `types`.
+pub fn missing(view: &ReadView, attribute: &str, types: IndexTypes) -> Result<IndexTypes, OpError> {
+    let (attribute, supported) = wanted(view.schema(), &prepare(view, &Identity::Admin, attribute, types)?)?;
+    Ok(supported.without(view.indexes().find(attribute.id).map(|index| index.maintained()).unwrap_or_default()))
+}
+
 /// Builds the command that drops the index `types` on `attribute`.
 ///
 /// # Errors
