@@ -18,7 +18,6 @@ use bindery_model::dn::NormDn;
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_store::WriteTxn;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -208,10 +207,7 @@ impl Batch {
         taken_in: &[AttributeDescription],
     ) -> Result<(), DirectoryError> {
         let mut records = BTreeMap::new();
-        let Ok(()) = encoded.outward(id, entry, &self.config.schema, |key, value| {
-            records.insert(key, value);
-            Ok::<_, Infallible>(())
-        });
+        records.extend(encoded.outward(id, entry, &self.config.schema));
         self.remove_values(id, taken_in, &mut records)?;
         self.txn.put(ID2ENTRY, &tables::id_key(id), &encoded.bytes)?;
         Ok(records.into_iter().try_for_each(|(key, value)| self.txn.put(VALUES, &key, value))?)

@@ -12,7 +12,7 @@ use crate::groups::{Groups, Member};
 use crate::index::idset::IdSet;
 use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
-use crate::tree::dit::DnReader;
+use crate::tree::dit;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::records::Published;
 use crate::tree::stored;
@@ -237,6 +237,17 @@ impl<'a> Presenter<'a> {
         FullEntry::new(&self.view.store, &self.view.config.schema, shown.id, shown.entry)
     }
 
+    /// Returns the DN of the entry `id`. That of its parent comes from the cache of names.
+    fn dn_value(&self, id: u64) -> Result<Vec<u8>, DirectoryError> {
+        let mut dn = String::with_capacity(dit::USUAL_DN_BYTES);
+        if let Some(parent) = dit::append_rdn(&self.view.store, id, &mut dn)?
+            && let Some(above) = self.view.ancestry(parent)?
+        {
+            dn.extend([",", &above.dn]);
+        }
+        Ok(dn.into())
+    }
+
     fn is_named(&self, id: AttrId) -> bool {
         self.selection.names(id, <[String]>::is_empty)
     }
@@ -275,10 +286,8 @@ impl<'a> Presenter<'a> {
         for dn in listed.plain_values(member) {
             present.extend(groups.find_dn(dn)?);
         }
-        let mut names = DnReader::default();
         for id in dynamic.iter_from(0).filter(|id| !present.contains(id)) {
-            let dn = names.read(&self.view.store, id)?.unwrap_or_default();
-            listed.push(AttributeDescription::plain(member), dn.into());
+            listed.push(AttributeDescription::plain(member), self.dn_value(id)?);
         }
         computed.attributes.append(&mut listed.attributes);
         Ok(())
@@ -296,10 +305,8 @@ impl<'a> Presenter<'a> {
             .filter(|groups| !shown.is_deleted && self.wants_operational(groups.source.rules.member_of))
         {
             let values = self.values(shown);
-            let ids = groups.of(&Member { id: Some(shown.id), dn: &|| Ok(dn.to_owned()), values: &values })?;
-            let mut names = DnReader::default();
-            for group in ids {
-                push(groups.source.rules.member_of, names.read(&view.store, group)?.unwrap_or_default().into());
+            for group in groups.of(&Member { id: Some(shown.id), dn: &|| Ok(dn.to_owned()), values: &values })? {
+                push(groups.source.rules.member_of, self.dn_value(group)?);
             }
             values.failure().map_or(Ok(()), Err)?;
         }

@@ -14,7 +14,7 @@ use bindery_model::entry_codec::{CodecError, StoredEntry};
 pub const DEPTH_MAX: usize = 100_000;
 
 /// Few DNs are longer than this.
-const USUAL_DN_BYTES: usize = 80;
+pub(crate) const USUAL_DN_BYTES: usize = 80;
 
 /// The result of looking up a DN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,31 +144,13 @@ pub fn dn_text(records: &impl Records, id: u64) -> Result<Option<String>, Direct
 }
 
 /// Appends the RDN of `id` to a DN. Returns its parent, or `None` if the entry does not exist.
-fn append_rdn(records: &impl Records, id: u64, text: &mut String) -> Result<Option<u64>, DirectoryError> {
+pub(crate) fn append_rdn(records: &impl Records, id: u64, text: &mut String) -> Result<Option<u64>, DirectoryError> {
     let step = records.record(ID2ENTRY, &tables::id_key(id), |bytes| {
         let (parent, rdn) = StoredEntry::name(bytes)?;
         text.extend([if text.is_empty() { "" } else { "," }, rdn]);
         Ok::<_, CodecError>(parent)
     })?;
     step.transpose().map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))
-}
-
-/// Reads the DNs of many entries of one version. Most have the same parent as the one before.
-#[derive(Default)]
-pub(crate) struct DnReader {
-    parent: Option<(u64, String)>,
-}
-
-impl DnReader {
-    /// Works like [`dn_text`] for an entry.
-    pub(crate) fn read(&mut self, records: &impl Records, id: u64) -> Result<Option<String>, DirectoryError> {
-        let mut text = String::with_capacity(USUAL_DN_BYTES);
-        let Some(parent) = append_rdn(records, id, &mut text)? else { return Ok(None) };
-        if self.parent.as_ref().is_none_or(|(known, _)| *known != parent) {
-            self.parent = dn_text(records, parent)?.map(|dn| (parent, dn));
-        }
-        Ok(self.parent.as_ref().map(|(_, above)| text + if above.is_empty() { "" } else { "," } + above))
-    }
 }
 
 /// Returns whether the entry `id` lies in the naming context of `name`.

@@ -143,16 +143,15 @@ pub(crate) fn encode_partly<V: AsRef<[u8]> + Clone>(
 }
 
 impl Encoded {
-    /// Calls `put` with the record of each value that moves out of line. The records of each
-    /// attribute come in key order.
-    pub(crate) fn outward<'a, V: AsRef<[u8]>, E>(
+    /// Returns the record of each value that moves out of line. The records of each attribute come
+    /// in key order.
+    pub(crate) fn outward<'a, V: AsRef<[u8]>>(
         &self,
         id: u64,
         entry: &'a Entry<V>,
         schema: &Schema,
-        mut put: impl FnMut(Vec<u8>, &'a [u8]) -> Result<(), E>,
-    ) -> Result<(), E> {
-        for description in &self.outward {
+    ) -> impl Iterator<Item = (Vec<u8>, &'a [u8])> {
+        self.outward.iter().flat_map(move |description| {
             let attribute = entry.get(description).expect("only attributes of the entry go out of line");
             let attribute_type =
                 schema.attribute_by_id(description.id).expect("encoding refuses an attribute without a type");
@@ -161,11 +160,8 @@ impl Encoded {
             let mut values: Vec<(Vec<u8>, &[u8])> =
                 attribute.values.iter().map(AsRef::as_ref).map(|value| (keyed(value), value)).collect();
             values.sort_unstable();
-            for (key, value) in values {
-                put(key, value)?;
-            }
-        }
-        Ok(())
+            values
+        })
     }
 }
 

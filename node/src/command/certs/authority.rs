@@ -45,6 +45,7 @@ pub struct Authority {
     pub cluster: String,
     /// Whether the CA was created by `bindery certs` and is due for renewal.
     expires_soon: bool,
+    days_left: i64,
 }
 
 /// The subject alternative names of a certificate.
@@ -156,7 +157,7 @@ impl Authority {
         let present = Authority::new(&path, Authority::read_key(dir)?)?;
         if !present.expires_soon {
             // Nodes watch only their own certificates, and a foreign CA is not renewed here.
-            let days = show::read(&path)?.days_left().max(0);
+            let days = present.days_left.max(0);
             if days < FOREIGN_WARN_BELOW_DAYS {
                 output::say(&format!(
                     "warning: {} has {days} days left; renew it, or LDAP clients will refuse what it has signed",
@@ -200,10 +201,11 @@ impl Authority {
             let is_own = name == Some(&*common_name(&cluster));
             (cluster, is_own)
         };
-        let expires_soon = is_own && certificate.days_left() < AUTHORITY_RENEW_BELOW_DAYS;
+        let days_left = certificate.days_left();
+        let expires_soon = is_own && days_left < AUTHORITY_RENEW_BELOW_DAYS;
         let issuer = Issuer::from_ca_cert_der(&certificate.der, key).map_err(|error| failed(&error))?;
         let authorities = Authorities::read(path).map_err(|error: TlsError| error.to_string())?;
-        Ok(Authority { issuer, pem, authorities, cluster, expires_soon })
+        Ok(Authority { issuer, pem, authorities, cluster, expires_soon, days_left })
     }
 
     /// Opens the CA in `dir`, or creates one for `cluster`.

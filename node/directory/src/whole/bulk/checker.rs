@@ -299,7 +299,7 @@ impl Collected {
         let id = terms.first_id + ordinal;
         names.push(key, value)?;
         entries.push(terms, id, key, *parent_bytes, &encoded.bytes);
-        encoded.outward(id, entry, schema, |key, value| values.push(&key, value))?;
+        encoded.outward(id, entry, schema).try_for_each(|(key, value)| values.push(&key, value))?;
         if let Some(unique) = unique {
             unique.add(*ordinal, name, entry)?;
         }

@@ -51,19 +51,30 @@ impl Renamer<'_> {
 
     /// Returns whether the entry `id` now has the name `dn`.
     fn place(&mut self, id: u64, dn: &str) -> Result<bool, MirrorError> {
-        if find_dn(&self.target.view()?, dn)? != Some(id) {
-            let new = self.make_room(dn, Some(id))?;
-            let (rdn, parent) = (new.rdn().map(Rdn::to_string).unwrap_or_default(), new.parent());
-            let rename = |drops_old| self.rename(id, &rdn, parent.as_ref(), drops_old);
-            // The class may require an attribute of the old RDN. An old uid must go anyway.
-            let drop_uid = || self.step_aside(id).and_then(|()| rename(true));
-            if !(rename(true)? || !self.keeping_uid.contains(id) && drop_uid()? || rename(false)?) {
-                // Otherwise a new record of that name would replace the entry, and get its UUID.
-                return self.step_aside(id).map(|()| false);
+        if find_dn(&self.target.view()?, dn)? == Some(id) || self.try_move(id, dn)? {
+            self.keeping_uid.insert(id);
+            return Ok(true);
+        }
+        // Otherwise a new record of its old name would replace the entry, and get its UUID.
+        self.step_aside(id)?;
+        Ok(false)
+    }
+
+    fn try_move(&self, id: u64, dn: &str) -> Result<bool, MirrorError> {
+        let new = self.make_room(dn, Some(id))?;
+        let (rdn, parent) = (new.rdn().map(Rdn::to_string).unwrap_or_default(), new.parent());
+        let rename = |drops_old| self.rename(id, &rdn, parent.as_ref(), drops_old);
+        if rename(true)? {
+            return Ok(true);
+        }
+        // The class may require an attribute of the old RDN. An old uid must go anyway.
+        if !self.keeping_uid.contains(id) {
+            self.step_aside(id)?;
+            if rename(true)? {
+                return Ok(true);
             }
         }
-        self.keeping_uid.insert(id);
-        Ok(true)
+        rename(false)
     }
 
     fn add_parent(&mut self, parent: Add, is_new: bool) -> Result<(), MirrorError> {
