@@ -17,6 +17,8 @@ const READ_BYTES_MIN: usize = 2 << 10;
 const READ_BYTES_MAX: usize = 64 << 10;
 /// A server at its connection limit may leave new connections waiting indefinitely.
 const BIND_TIMEOUT: Duration = Duration::from_secs(10);
+/// A server that makes no progress for this long has hung. Even a full queue of writes is faster.
+pub const STALL_MAX: Duration = Duration::from_secs(60);
 
 /// An error that aborts a measurement.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +40,8 @@ pub enum BenchError {
     },
     #[error("bind timed out after {} s; the server may have reached its connection limit", BIND_TIMEOUT.as_secs())]
     BindTimeout,
+    #[error("requests have been unanswered for {} s; check the server's log", STALL_MAX.as_secs())]
+    Stalled,
     #[error("cannot create the timer for --rate: {0}")]
     Timer(#[source] io::Error),
     /// The directory lacks the benchmark data, or a connection's task panicked.

@@ -9,8 +9,9 @@ use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
-use super::client::{BenchError, Client};
+use super::client::{BenchError, Client, STALL_MAX};
 use super::histogram::Histogram;
 use super::pacer::Pacer;
 use super::plan::Plan;
@@ -113,8 +114,15 @@ async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: 
         let (plan, people, total, pacer) = (shared_plan.clone(), people.clone(), total.clone(), pacer.clone());
         tasks.spawn(async move { drive(&plan, &people, number, client, &total, pacer.as_deref(), end).await });
     }
-    while let Some(task) = tasks.join_next().await {
-        clients.push(task.map_err(|error| BenchError::Data(error.to_string()))??);
+    // A timer for each request would count as the server's time.
+    loop {
+        let (done, is_over) = (total.lock().done, Instant::now() >= end);
+        match timeout(STALL_MAX, tasks.join_next()).await {
+            Ok(Some(task)) => clients.push(task.map_err(|error| BenchError::Data(error.to_string()))??),
+            Ok(None) => break,
+            Err(_) if is_over && total.lock().done == done => return Err(BenchError::Stalled),
+            Err(_) => {}
+        }
     }
     let mut total = std::mem::take(&mut *total.lock());
     total.elapsed = began.elapsed();
@@ -197,16 +205,15 @@ async fn names(plan: &Plan) -> Result<Vec<(u32, String)>, BenchError> {
         client.send().await?;
         let mut left = batch.len();
         while left > 0 {
-            client
-                .receive(|message| match &message.response {
-                    Response::SearchEntry(entry) => {
-                        let number = batch[message.id as usize - 2];
-                        found.push((number, String::from_utf8_lossy(entry.dn).into_owned()));
-                    }
-                    Response::SearchDone(_) => left -= 1,
-                    _ => {}
-                })
-                .await?;
+            let receive = client.receive(|message| match &message.response {
+                Response::SearchEntry(entry) => {
+                    let number = batch[message.id as usize - 2];
+                    found.push((number, String::from_utf8_lossy(entry.dn).into_owned()));
+                }
+                Response::SearchDone(_) => left -= 1,
+                _ => {}
+            });
+            timeout(STALL_MAX, receive).await.map_err(|_| BenchError::Stalled)??;
         }
     }
     if found.is_empty() {
@@ -216,4 +223,47 @@ async fn names(plan: &Plan) -> Result<Vec<(u32, String)>, BenchError> {
         )));
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::command::bench::workload::Kind;
+
+    #[tokio::test]
+    async fn a_server_that_falls_silent_ends_the_measurement() {
+        const BOUND: &[u8] = b"\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x00\x04\x00\x04\x00";
+        // Reads look up their DNs first.
+        for kind in [Kind::Search, Kind::Read] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let (servers, (base, user, password)) =
+                (vec![listener.local_addr().unwrap().to_string()], Default::default());
+            let (duration, rate_per_s) = (Duration::from_secs(1), None);
+            let plan = Plan {
+                kind,
+                servers,
+                connections: 1,
+                outstanding: 1,
+                duration,
+                rate_per_s,
+                people: 1,
+                base,
+                user,
+                password,
+            };
+            let _server = tokio::spawn(async move {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                stream.read_buf(&mut Vec::new()).await.unwrap();
+                stream.write_all(BOUND).await.unwrap();
+                stream.read_u8().await.unwrap();
+                tokio::time::pause();
+                stream
+            });
+            assert!(matches!(run(&plan, &mut Vec::new()).await, Err(BenchError::Stalled)));
+            tokio::time::resume();
+        }
+    }
 }
