@@ -7,12 +7,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bindery_directory::access::is_secret;
-use bindery_directory::{Identity, Scope};
+use bindery_directory::{Identity, Mechanism, Scope};
 use bindery_model::filter::Filter;
 use bindery_model::schema::Schema;
-use bindery_wire::extended::PasswordModifyRequest;
-use bindery_wire::oid::extended::PASSWORD_MODIFY;
-use bindery_wire::request::{ChangeOperation, Request};
+use bindery_wire::extended::{PasswordModifyRequest, TransactionEnd};
+use bindery_wire::oid::extended::{PASSWORD_MODIFY, TRANSACTION_END};
+use bindery_wire::request::{Authentication, ChangeOperation, Request};
 use bindery_wire::result_code::ResultCode;
 
 use super::cost::SearchCost;
@@ -68,7 +68,13 @@ fn name(identity: &Identity) -> &str {
 /// Describes a request. Use [`describe_search`] for a search whose filter has been parsed.
 pub fn describe(request: &Request<'_>) -> String {
     match request {
-        Request::Bind(bind) => format!("{:?} {:?}", text(bind.name), bind.authentication),
+        Request::Bind(bind) => {
+            let what = format!("{:?} {:?}", text(bind.name), bind.authentication);
+            match sasl_user(&bind.authentication) {
+                Some(user) => format!("{what} {:?}", text(user)),
+                None => what,
+            }
+        }
         Request::Search(search) => format!("{:?}", text(search.base)),
         Request::Compare(compare) => format!("{:?} {}", text(compare.dn), word(compare.assertion.attribute)),
         Request::Add(add) => format!("{:?}", text(add.dn)),
@@ -97,6 +103,10 @@ pub fn describe(request: &Request<'_>) -> String {
             }
             what
         }
+        Request::Extended(extended) if extended.name == TRANSACTION_END.as_bytes() => {
+            let aborts = TransactionEnd::decode(extended.value.unwrap_or_default()).is_ok_and(|end| !end.commit);
+            format!("{TRANSACTION_END}{}", if aborts { " abort" } else { "" })
+        }
         Request::Extended(extended) => {
             let change =
                 (extended.name == PASSWORD_MODIFY.as_bytes()).then(|| PasswordModifyRequest::decode(extended.value));
@@ -106,6 +116,20 @@ pub fn describe(request: &Request<'_>) -> String {
             }
         }
         Request::Unbind | Request::Abandon(_) => String::new(),
+    }
+}
+
+/// Returns the user that a SASL message names. A malformed one may have a password in that place.
+fn sasl_user<'a>(authentication: &Authentication<'a>) -> Option<&'a [u8]> {
+    let Authentication::Sasl { mechanism, credentials: Some(message) } = *authentication else { return None };
+    let parts = |separator| message.splitn(4, move |byte| *byte == separator).collect::<Vec<_>>();
+    match Mechanism::find(mechanism)? {
+        Mechanism::Plain => match parts(0)[..] {
+            [_, user, [_, ..]] => Some(user),
+            _ => None,
+        },
+        Mechanism::ScramSha256 | Mechanism::ScramSha256Plus => parts(b',').get(2)?.strip_prefix(b"n="),
+        Mechanism::Anonymous | Mechanism::External => None,
     }
 }
 
@@ -140,7 +164,37 @@ fn text(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bindery_wire::request::{BindRequest, ExtendedRequest};
+
     use super::*;
+
+    #[test]
+    fn a_sasl_bind_shows_its_user_and_never_its_password() {
+        for (name, message, user) in [
+            ("PLAIN", "\0ada\0secret", r#" "ada""#),
+            ("PLAIN", "u:bob\0a\nda\0secret", r#" "a\nda""#),
+            ("PLAIN", "ada\0secret", ""),
+            ("PLAIN", "ada\0secret\0", ""),
+            ("SCRAM-SHA-256", "n,,n=ada,r=nonce", r#" "ada""#),
+            ("SCRAM-SHA-256", "c=biws,r=nonce,p=proof", ""),
+            ("OTHER", "\0secret\0secret", ""),
+        ] {
+            let authentication =
+                Authentication::Sasl { mechanism: name.as_bytes(), credentials: Some(message.as_bytes()) };
+            let bind = Request::Bind(BindRequest { version: 3, name: b"", authentication });
+            assert_eq!(describe(&bind), format!("\"\" SASL {name}{user}"));
+        }
+    }
+
+    #[test]
+    fn an_abort_differs_from_a_commit() {
+        for (commit, expected) in [(true, "1.3.6.1.1.21.3"), (false, "1.3.6.1.1.21.3 abort")] {
+            let mut value = Vec::new();
+            TransactionEnd { commit, identifier: b"1" }.write(&mut value);
+            let end = Request::Extended(ExtendedRequest { name: TRANSACTION_END.as_bytes(), value: Some(&value) });
+            assert_eq!(describe(&end), expected);
+        }
+    }
 
     #[test]
     fn secret_filter_values_are_hidden() {
