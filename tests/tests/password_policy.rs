@@ -251,13 +251,16 @@ fn a_lock_stops_the_writes_on_a_node_that_has_not_applied_it() {
         let mut ada = Client::bound(follower.ldap, ADA, RIGHT).unwrap();
         ada.modify(ADA, &[(Replace, "title", &["before"])]).unwrap().ok();
         admin = Client::admin(leader.ldap).unwrap();
-        signal(follower.pid(), Signal::STOP);
-        admin.modify(ADA, &[(Replace, "nsAccountLock", &["TRUE"])]).unwrap().ok();
-        std::thread::scope(|scope| {
-            scope.spawn(|| ada.modify(ADA, &[(Replace, "title", &["after"])]).unwrap().is(50));
-            std::thread::sleep(Duration::from_millis(50));
-            signal(follower.pid(), Signal::CONT);
-        });
+        // Nor may the node refuse a write for a lock that has been lifted.
+        for (is_locked, code) in [("TRUE", 50), ("FALSE", 0)] {
+            signal(follower.pid(), Signal::STOP);
+            admin.modify(ADA, &[(Replace, "nsAccountLock", &[is_locked])]).unwrap().ok();
+            std::thread::scope(|scope| {
+                scope.spawn(|| ada.modify(ADA, &[(Replace, "title", &["after"])]).unwrap().is(code));
+                std::thread::sleep(Duration::from_millis(50));
+                signal(follower.pid(), Signal::CONT);
+            });
+        }
     }
 }
 

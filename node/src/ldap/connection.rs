@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bindery_directory::{BindBuffers, Identity, Mechanism, Peer, PlanMemo, ReadLevel, ReadView};
+use bindery_directory::{BindBuffers, Identity, LOCKS_LEVEL, Mechanism, Peer, PlanMemo, ReadLevel, ReadView};
 use bindery_model::schema::Schema;
 
 use super::controls::RequestControls;
@@ -320,16 +320,8 @@ impl Connection {
         for identity in self.login.as_deref().into_iter().chain(self.proxy.as_deref()).chain([&self.identity]) {
             let Identity::User { id, .. } = *identity else { continue };
             let version = Some((id, view.applied_index()));
-            if self.unrestricted == version {
-                continue;
-            }
-            match view.access_ends_us(id)? {
-                None => self.unrestricted = version,
-                Some(end_us) if self.server.accounts.now_us() < end_us => {}
-                Some(_) => {
-                    view.require_bound(identity)?;
-                    return Err(Answer::insufficient_access("the account that you are bound as is locked"));
-                }
+            if self.unrestricted != version && !view.require_active(identity, || self.server.accounts.now_us())? {
+                self.unrestricted = version;
             }
         }
         Ok(())
@@ -340,10 +332,20 @@ impl Connection {
         self.is_proxy() || matches!(self.identity, Identity::User { .. })
     }
 
-    /// Returns whether a write must wait for the barrier, because the client's account may have
-    /// been locked. With local reads, even a login may miss that.
-    pub(super) fn must_confirm_account(&self) -> bool {
+    /// Returns whether the client has an account that must not gain from this node's lag. With
+    /// local reads, even a login may miss a lock.
+    pub(super) fn has_confirmed_account(&self) -> bool {
         self.has_account() && self.server.reads.level() != ReadLevel::Local
+    }
+
+    /// Returns whether a write must wait for the barrier to learn the state of the account.
+    pub(super) fn must_confirm_account(&mut self) -> bool {
+        if !self.has_confirmed_account() {
+            return false;
+        }
+        // Apply knows only the account that a proxy acts as. And a lock may have been lifted.
+        let view = self.server.reads.latest();
+        view.feature_level() < LOCKS_LEVEL || self.is_proxy() || self.require_active(&view).is_err()
     }
 
     /// Works like [`Self::require_active`] on the latest version of this node.

@@ -2,6 +2,7 @@
 
 use super::batch::Batch;
 use super::validate::modify_error;
+use crate::command::LOCKS_LEVEL;
 use crate::error::{DirectoryError, Stop};
 use crate::index::definition::Index;
 use crate::index::keys;
@@ -216,7 +217,7 @@ impl Batch {
             let unchanged = in_line[0] == in_line[1];
             match change {
                 None if unchanged => {}
-                Some(change) if unchanged && large == 1 && are_by_value(index, types, &schema) => {
+                Some(change) if unchanged && large == 1 && self.are_by_value(index, types, change) => {
                     // The unchanged values need not be read. No two values share a key, and the
                     // attribute remains present.
                     let types = types.without(IndexTypes::PRESENCE);
@@ -241,6 +242,17 @@ impl Batch {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the distinct values of the changed attribute always have distinct keys in
+    /// `index`, apart from the presence key.
+    fn are_by_value(&self, index: &Index, types: IndexTypes, change: &LargeChange) -> bool {
+        let both = [index.attribute, change.attribute()].map(|id| self.config.schema.attribute_by_id(id));
+        let [Some(indexed), Some(changed)] = both else { return false };
+        let by_value = keys::supported(indexed, types).without(IndexTypes::PRESENCE);
+        // A subtype can tell values apart that the index does not. Earlier levels overlook that.
+        let has_same_rule = indexed.equality == changed.equality || self.state.feature_level < LOCKS_LEVEL;
+        by_value.is_empty() || by_value == IndexTypes::EQUALITY && has_same_rule
     }
 
     /// Returns all values of an out-of-line attribute, before and after `changes`.
@@ -271,10 +283,4 @@ fn is_indexed(index: &Index, description: &AttributeDescription, schema: &Schema
 fn only_indexed(entry: &Entry, index: &Index, schema: &Schema) -> Entry {
     let own = entry.attributes.iter().filter(|attribute| is_indexed(index, &attribute.description, schema));
     Entry { attributes: own.cloned().collect() }
-}
-
-/// Returns whether distinct values always have distinct index keys, apart from the presence key.
-fn are_by_value(index: &Index, types: IndexTypes, schema: &Schema) -> bool {
-    let Some(attribute) = schema.attribute_by_id(index.attribute) else { return false };
-    keys::supported(attribute, types).without(IndexTypes::PRESENCE).without(IndexTypes::EQUALITY).is_empty()
 }

@@ -8,6 +8,7 @@ use super::batch::Batch;
 use super::context::Context;
 use super::rewrite::{Rewrite, stored_leaf_rdn};
 use crate::access::Identity;
+use crate::command::LOCKS_LEVEL;
 use crate::error::{DirectoryError, OpErrorKind, Stop};
 use crate::groups::{Link, Repair};
 use crate::index::IndexTypes;
@@ -65,6 +66,9 @@ impl Batch {
         };
         if let Some((name, _, id)) = new {
             (repair.new_key, repair.new_dn) = (Some(name.key()), dit::dn_text(&self.txn, id)?.unwrap_or_default());
+        }
+        if repair.new_uid.is_some() && self.state.feature_level >= LOCKS_LEVEL {
+            repair.new_uid = naming_uid(&repair.new_dn, &after, &self.config.schema).or(repair.new_uid);
         }
         if self.advance(context, &mut repair)? {
             return Ok(0);
@@ -337,6 +341,15 @@ impl Batch {
         self.deltas.write_one(&mut self.txn, tree)?;
         Ok(Some(tree))
     }
+}
+
+/// Returns the one of `uids` that is in the RDN of `dn`, where it may be spelt differently.
+fn naming_uid(dn: &str, uids: &BTreeSet<Vec<u8>>, schema: &Schema) -> Option<Vec<u8>> {
+    let (uid, rdn) = (schema.attribute("uid")?, stored_leaf_rdn(dn).ok()??);
+    let named = rdn.avas().iter().find(|ava| schema.attribute_id(ava.attribute().as_bytes()) == Some(uid.id))?;
+    let key = |value: &[u8]| uid.equality?.normalize(value, schema).ok();
+    let wanted = Some(key(named.value())?);
+    uids.iter().find(|own| key(own) == wanted).cloned()
 }
 
 /// Recognises the stale values of one attribute.

@@ -6,8 +6,9 @@ use super::op::{add, bulk_load, configure, delete, modify, modify_dn};
 use super::references::STEP_BUDGET;
 use super::{assertion, read_entry};
 use crate::access::Identity;
-use crate::command::{Command, Done, Operation, PROTOCOL_LEVEL, SetAdmin, WriteControls};
+use crate::command::{Command, Done, LOCKS_LEVEL, Operation, PROTOCOL_LEVEL, SetAdmin, WriteControls};
 use crate::error::{OpError, OpErrorKind, Stop};
+use crate::password_policy::require_active;
 use crate::tree::name::Name;
 use bindery_model::modify::Leniency;
 
@@ -43,6 +44,9 @@ impl Batch {
             leniency: leniency.unwrap_or_default(),
             ..*entry
         };
+        if self.state.feature_level >= LOCKS_LEVEL {
+            require_active(&self.txn, &self.config, &context.identity, || context.time_us as i64)?;
+        }
         self.peer = command.peer;
         let is_restricted = context.identity != Identity::Admin;
         if self.config.access.by_peer && self.peer.is_none() && is_restricted {

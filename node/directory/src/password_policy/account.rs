@@ -2,8 +2,9 @@
 //! entry, and finds the account's policy.
 
 use super::policy::PasswordPolicy;
+use crate::access::{Identity, require_known};
 use crate::command::PROTOCOL_LEVEL;
-use crate::error::DirectoryError;
+use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::settings::Configuration;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::records::Records;
@@ -185,6 +186,30 @@ pub(crate) fn account(
     let policy = governing.map(|(_, policy)| policy).unwrap_or_default();
     let policy = PasswordPolicy { note_success_s, ..policy };
     Ok(Some(Account { policy_id: governing.map(|(id, _)| id), policy, state }))
+}
+
+/// Refuses a client whose account has been deleted or deliberately locked. Otherwise returns
+/// whether its access ends at a later time.
+pub(crate) fn require_active(
+    records: &impl Records,
+    config: &Configuration,
+    identity: &Identity,
+    now_us: impl FnOnce() -> i64,
+) -> Result<bool, Stop> {
+    let Identity::User { id, .. } = *identity else { return Ok(false) };
+    let locks =
+        [DISABLED, "pwdAccountLockedTime", "pwdEndTime"].map(|name| config.schema.attribute_id(name.as_bytes()));
+    let has_lock = |entry: StoredEntry<'_>| entry.operational_attributes().any(|own| locks.contains(&Some(own.id())));
+    let end_us = match stored(records, id, has_lock)? {
+        None => Some(i64::MIN),
+        Some(false) => None,
+        Some(true) => account(records, config, id)?.and_then(|account| account.state.access_ends_us()),
+    };
+    if end_us.is_some_and(|end_us| end_us <= now_us()) {
+        require_known(records, identity)?;
+        return Err(OpError::new(OpErrorKind::InsufficientAccess, "the account that you are bound as is locked").into());
+    }
+    Ok(end_us.is_some())
 }
 
 fn stored<R>(

@@ -13,7 +13,7 @@ mod rules;
 mod tests;
 
 pub use account::{Account, AccountState};
-pub(crate) use account::{DISABLED, account, governing, remembered};
+pub(crate) use account::{DISABLED, account, governing, remembered, require_active};
 pub use judge::{Lock, PasswordRefusal};
 pub use policy::{PasswordPolicy, QualityCheck};
 pub use rules::{BrokenRule, ContentRules};

@@ -2,8 +2,8 @@
 
 use crate::access::{Identity, Rights};
 use crate::command::{Add, AttributeValues};
-use crate::error::DirectoryError;
-use crate::password_policy::{self, Account, AccountState, DISABLED, PasswordPolicy, account, governing};
+use crate::error::{DirectoryError, OpError};
+use crate::password_policy::{self, Account, AccountState, PasswordPolicy, account, governing, require_active};
 use crate::state::view::ReadView;
 use crate::tree::stamp;
 
@@ -38,16 +38,10 @@ impl ReadView {
         if is_visible { self.account(id) } else { Ok(None) }
     }
 
-    /// Returns [`AccountState::access_ends_us`] for entry `id`. The access of a deleted account
-    /// has ended.
-    pub fn access_ends_us(&self, id: u64) -> Result<Option<i64>, DirectoryError> {
-        let locks = [DISABLED, "pwdAccountLockedTime", "pwdEndTime"]
-            .map(|name| self.config.schema.attribute_id(name.as_bytes()));
-        match self.with_entry(id, |entry| entry.operational_attributes().any(|own| locks.contains(&Some(own.id()))))? {
-            None => Ok(Some(i64::MIN)),
-            Some(false) => Ok(None),
-            Some(true) => Ok(self.account(id)?.and_then(|account| account.state.access_ends_us())),
-        }
+    /// Refuses a client whose account has been deleted or deliberately locked. Otherwise returns
+    /// whether its access ends at a later time.
+    pub fn require_active(&self, identity: &Identity, now_us: impl FnOnce() -> i64) -> Result<bool, OpError> {
+        Ok(require_active(&self.store, &self.config, identity, now_us)?)
     }
 
     /// Returns the policy that governs an entry whose `pwdPolicySubentry` is `own`.

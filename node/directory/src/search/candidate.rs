@@ -70,7 +70,7 @@ impl Parent<'_> {
 }
 
 /// Calls `visit` with each attribute value in `dn` until it returns true.
-fn any_value_of_name(dn: &str, schema: &Schema, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
+pub(crate) fn any_value_of_name(dn: &str, schema: &Schema, visit: &mut dyn FnMut(AttrId, &[u8]) -> bool) -> bool {
     // This cannot normally fail, because the DN was parsed before it was stored.
     let Ok(dn) = Dn::parse(dn) else { return false };
     dn.rdns()

@@ -1,6 +1,6 @@
 //! Reads single entries, for DN lookups and binds.
 
-use crate::access::{self, Asker, Granted, Identity, Rights};
+use crate::access::{Asker, Granted, Identity, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::index::{Index, posting};
 use crate::password_policy::{Account, DISABLED};
@@ -78,15 +78,6 @@ impl ReadView {
     /// Fails like [`ReadView::locate`], with `NoSuchObject` for a hidden entry too.
     pub fn require_known(&self, name: &str, identity: &Identity) -> Result<(), OpError> {
         self.known(name, &self.asker(identity)).map(drop)
-    }
-
-    /// Refuses an identity whose entry has been deleted since the bind. Only existing accounts
-    /// have rights.
-    ///
-    /// # Errors
-    /// Returns `InsufficientAccess` or a store error.
-    pub fn require_bound(&self, identity: &Identity) -> Result<(), OpError> {
-        Ok(access::require_known(&self.store, identity)?)
     }
 
     /// Returns the refusal for a missing or hidden entry. Its `matchedDN` is the first entry, from

@@ -2,8 +2,8 @@
 //! others would accept.
 //!
 //! A write is prepared on the local state without a read barrier, because apply checks it again.
-//! Nothing checks a refusal again, so a refusal pays for the barrier. So does every write by an
-//! account, because apply does not check whether that is locked.
+//! Nothing checks a refusal again, so a refusal pays for the barrier. So does a write with a
+//! password, or by an account that apply does not check.
 
 use bindery_directory::command::Command;
 use bindery_wire::request::{AddRequest, DeleteRequest, ModifyDnRequest, ModifyRequest};
@@ -29,8 +29,7 @@ impl Update<'_> {
     pub async fn prepare(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
         // A transaction confirms the account once, when it commits.
         let confirms = controls.rare().transaction.is_none() && connection.must_confirm_account();
-        // A change of password must run only once: a wrong old one counts as a failed login.
-        if confirms || self.changes_password(connection) {
+        if confirms || self.judges_password(connection) {
             connection.catch_up().await?;
             return self.attempt(connection, controls).await;
         }
@@ -47,13 +46,18 @@ impl Update<'_> {
         self.attempt(connection, controls).await
     }
 
-    fn changes_password(self, connection: &Connection) -> bool {
-        let Update::Modify(request) = self else { return false };
+    /// Returns whether this node must judge a password on the latest state.
+    fn judges_password(self, connection: &Connection) -> bool {
         let view = connection.latest();
-        request
-            .changes
-            .iter()
-            .any(|change| password::is_password(&view, &description_text(change.modification.description)))
+        let is_password = |description| password::is_password(&view, &description_text(description));
+        match self {
+            // A change must run only once: a wrong old password counts as a failed login.
+            Update::Modify(request) => request.changes.iter().any(|own| is_password(own.modification.description)),
+            Update::Add(request) => {
+                connection.has_confirmed_account() && request.attributes.iter().any(|own| is_password(own.description))
+            }
+            Update::Delete(_) | Update::ModifyDn(_) => false,
+        }
     }
 
     async fn attempt(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {

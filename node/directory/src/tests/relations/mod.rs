@@ -7,6 +7,7 @@ mod group_run;
 mod history;
 mod ids;
 mod large_groups;
+mod locks_level;
 mod references;
 mod rights;
 
