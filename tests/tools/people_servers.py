@@ -77,19 +77,18 @@ class People:
             time.sleep(0.1)
         return process
 
-    def slapd(self) -> int:
-        """Returns the port of a new slapd."""
+    def slapd(self) -> tuple[int, subprocess.Popen[bytes]]:
+        """Returns the port and the process of a new slapd."""
         (port,), config, data = free_ports(1), self.folder / "slapd.conf", self.folder / "slapd"
         data.mkdir()
-        lines = [f"include {Slapd.SCHEMAS}/{name}.schema" for name in ("core", "cosine", "inetorgperson")]
+        lines = [f"include {Slapd.SCHEMAS}/{name}.schema" for name in ("core", "cosine", "inetorgperson", "nis")]
         lines += [f"modulepath {Slapd.MODULES}", "moduleload back_mdb", "database mdb", f"suffix {SUFFIX}"]
         lines += [f"rootdn {ADMIN}", f"rootpw {PASSWORD}", f"directory {data}", f"maxsize {32 << 30}"]
         lines += self.slapd_lines
         config.write_text("\n".join(lines) + "\n" + self.indexes.read_text())
         program = Slapd.PROGRAM or sys.exit("slapd is missing: apt-get install slapd")
         subprocess.run([program, "-T", "add", "-q", "-f", config, "-l", self.ldif], check=True)
-        self.serve(port, program, "-d", "0", "-f", config, "-h", f"ldap://127.0.0.1:{port}")
-        return port
+        return port, self.serve(port, program, "-d", "0", "-f", config, "-h", f"ldap://127.0.0.1:{port}")
 
     def data(self, port: int) -> Path:
         return self.folder / str(port)

@@ -5,12 +5,14 @@ import socket
 from servers import Broken
 
 SEARCH_ENTRY = 0x64
+ADD, DELETE, REPLACE = range(3)
 TIMEOUT_S = 60
 
 
 def element(tag: int, *parts: bytes) -> bytes:
     content = b"".join(parts)
-    length = bytes([len(content)]) if len(content) < 0x80 else b"\x82" + len(content).to_bytes(2, "big")
+    digits = len(content).to_bytes(2 if len(content) <= 0xFFFF else 4, "big")
+    length = digits[1:] if len(content) < 0x80 else bytes([0x80 + len(digits)]) + digits
     return bytes([tag]) + length + content
 
 
@@ -18,26 +20,37 @@ def text(value: str, tag: int = 0x04) -> bytes:
     return element(tag, value.encode())
 
 
-def attribute(name: str, value: str) -> bytes:
-    return element(0x30, text(name), element(0x31, text(value)))
+def attribute(name: str, *values: str) -> bytes:
+    return element(0x30, text(name), element(0x31, *map(text, values)))
 
 
 def bind(dn: str, password: str) -> bytes:
     return element(0x60, b"\x02\x01\x03", text(dn), text(password, 0x80))
 
 
-def search(base: str, scope: int, condition: bytes, *names: str) -> bytes:
-    options = bytes([0x0A, 1, scope, 0x0A, 1, 0, 0x02, 1, 0, 0x02, 1, 0, 0x01, 1, 0])
+def search(base: str, scope: int, condition: bytes, *names: str, size_limit: int = 0) -> bytes:
+    options = bytes([0x0A, 1, scope, 0x0A, 1, 0, 0x02, 1, size_limit, 0x02, 1, 0, 0x01, 1, 0])
     return element(0x63, text(base), options, condition, element(0x30, *map(text, names)))
 
 
+def add(dn: str, *attributes: bytes) -> bytes:
+    return element(0x68, text(dn), element(0x30, *attributes))
+
+
 def add_group(dn: str, members: list[str]) -> bytes:
-    listed = element(0x30, text("member"), element(0x31, *map(text, members)))
-    return element(0x68, text(dn), element(0x30, attribute("objectClass", "groupOfNames"), listed))
+    return add(dn, attribute("objectClass", "groupOfNames"), attribute("member", *members))
 
 
-def replace(dn: str, name: str, value: str) -> bytes:
-    return element(0x66, text(dn), element(0x30, element(0x30, b"\x0a\x01\x02", attribute(name, value))))
+def modify(dn: str, operation: int, name: str, *values: str) -> bytes:
+    return element(0x66, text(dn), element(0x30, element(0x30, bytes([0x0A, 1, operation]), attribute(name, *values))))
+
+
+def replace(dn: str, name: str, *values: str) -> bytes:
+    return modify(dn, REPLACE, name, *values)
+
+
+def compare(dn: str, name: str, value: str) -> bytes:
+    return element(0x6E, text(dn), element(0x30, text(name), text(value)))
 
 
 def equal(name: str, value: str) -> bytes:
@@ -46,6 +59,10 @@ def equal(name: str, value: str) -> bytes:
 
 def begins_with(name: str, prefix: str) -> bytes:
     return element(0xA4, text(name), element(0x30, text(prefix, 0x80)))
+
+
+def ends_with(name: str, suffix: str) -> bytes:
+    return element(0xA4, text(name), element(0x30, text(suffix, 0x82)))
 
 
 def all_of(*conditions: bytes) -> bytes:
@@ -69,8 +86,8 @@ class Client:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S)
         self.stream = self.socket.makefile("rb")
 
-    def call(self, request: bytes) -> list[bytes]:
-        """Sends `request`, and returns the messages of its response. Fails unless it has succeeded."""
+    def call(self, request: bytes, code: int = 0) -> list[bytes]:
+        """Sends `request`, and returns the messages of its response. Fails unless its result is `code`."""
         self.socket.sendall(message(request))
         messages = []
         while True:
@@ -80,6 +97,6 @@ class Client:
             messages.append(head + long_form + response)
             if response[3] != SEARCH_ENTRY:
                 break
-        if response[5:8] != b"\x0a\x01\x00":
-            raise Broken(f"{request!r} has failed: {response!r}")
+        if response[5:8] != bytes([0x0A, 1, code]):
+            raise Broken(f"{request[:200]!r} has failed: {response!r}")
         return messages
