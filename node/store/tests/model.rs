@@ -294,6 +294,16 @@ impl World {
         if let Some(((_, k), v)) = expected {
             assert_eq!((cursor.key(), cursor.value()), (&k[..], &v[..]));
         }
+        for (length, wanted) in [(0, 50), (key.len() / 2, 7), (key.len().saturating_sub(1), 300), (key.len(), 2)] {
+            let (prefix, mut found) = (&key[..length], Vec::new());
+            let has_stopped = txn.cursor(TreeId(tree)).any_value(prefix, |value| {
+                found.push(value.to_vec());
+                found.len() == wanted
+            });
+            let later = working.range((tree, prefix.to_vec())..(tree + 1, vec![]));
+            assert!(later.take_while(|((_, k), _)| k.starts_with(prefix)).map(|(_, v)| v).take(wanted).eq(&found));
+            assert_eq!(has_stopped.unwrap(), found.len() == wanted);
+        }
     }
 
     fn finish(mut self) {

@@ -3,7 +3,6 @@
 use super::selection::Selection;
 use crate::access::{Rights, Table};
 use crate::error::DirectoryError;
-use crate::settings::is_respelled;
 use crate::state::view::ReadView;
 use crate::tree::out_of_line;
 use bindery_model::entry_codec::{
@@ -230,8 +229,7 @@ fn put_large(
 
 /// Encodes `values` as clients see them. Returns `None` if they are stored that way.
 fn respelled(view: &ReadView, attribute: &AttributeType, values: Values<'_>) -> Option<Vec<u8>> {
-    if !is_respelled(attribute, view.schema()) || values.clone().all(|value| view.respelled(attribute, value).is_none())
-    {
+    if !view.respells_any(attribute, values.clone()) {
         return None;
     }
     let mut set = Vec::new();

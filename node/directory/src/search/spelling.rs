@@ -6,6 +6,7 @@
 use crate::settings::is_respelled;
 use crate::state::view::ReadView;
 use bindery_model::dn::Dn;
+use bindery_model::entry_codec::Values;
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::AttributeType;
 use bindery_model::syntax::Syntax;
@@ -20,6 +21,20 @@ impl ReadView {
     /// Returns `None` if clients see `dn` unchanged.
     fn respelled_dn(&self, dn: &[u8]) -> Option<String> {
         Dn::respelled(dn, self.config.settings.in_force().escape, &self.config.schema)
+    }
+
+    /// Returns whether clients see any of `values` changed.
+    pub(super) fn respells_any(&self, attribute: &AttributeType, mut values: Values<'_>) -> bool {
+        let changes = |value| self.respelled(attribute, value).is_some();
+        let escape = self.config.settings.in_force().escape;
+        let unusual = |dns| Dn::unusual(dns, escape, self.schema());
+        match attribute.syntax {
+            Syntax::DistinguishedName => unusual(values).any(changes),
+            Syntax::NameAndOptionalUid if !values.clone().any(|own| own.ends_with(b"'B")) => {
+                unusual(values).any(changes)
+            }
+            _ => is_respelled(attribute, self.schema()) && values.any(changes),
+        }
     }
 
     /// Returns `None` if clients see `value` unchanged.

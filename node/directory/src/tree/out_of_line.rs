@@ -148,9 +148,9 @@ pub(crate) fn any_of(
     records: &impl Records,
     id: u64,
     attribute: &StoredAttribute<'_>,
-    mut visit: impl FnMut(&[u8]) -> bool,
+    visit: impl FnMut(&[u8]) -> bool,
 ) -> Result<bool, DirectoryError> {
-    any(records, &prefix_of(id, attribute), |_, value| visit(value))
+    Ok(records.scan(VALUES).any_value(&prefix_of(id, attribute), visit)?)
 }
 
 /// Returns whether the attribute has a value that `rule` normalises to `normal` and that `visit`

@@ -18,7 +18,7 @@ impl Dn {
     /// Spells `text` with primary names, no optional spaces and `escape`. Returns `None`
     /// if that changes nothing, or if `text` is not a DN.
     pub fn respelled(text: &[u8], escape: Escape, schema: &Schema) -> Option<String> {
-        if is_plain(text, escape, schema) {
+        if is_plain(text, &[], escape, schema) {
             return None;
         }
         let mut dn = Dn::parse(text).ok()?.with_primary_names(schema);
@@ -30,6 +30,23 @@ impl Dn {
             }
         };
         (spelled.as_bytes() != text).then_some(spelled)
+    }
+
+    /// Returns those of `texts` that [`Dn::respelled`] may change. The members of a group share
+    /// their last RDNs, which this checks only once.
+    pub fn unusual<'t>(
+        texts: impl Iterator<Item = &'t [u8]>,
+        escape: Escape,
+        schema: &Schema,
+    ) -> impl Iterator<Item = &'t [u8]> {
+        let mut known: &[u8] = &[];
+        texts.filter(move |text| {
+            let is_usual = is_plain(text, known, escape, schema);
+            if is_usual {
+                known = text;
+            }
+            !is_usual
+        })
     }
 
     /// Replaces each attribute type with its primary name, which clients display and compare.
@@ -83,8 +100,10 @@ static IS_SPECIAL: [bool; 256] = {
 };
 
 /// Recognises the usual DN, which needs no other spelling. Every DN in an answer passes
-/// through here, so this makes one pass and does not allocate.
-fn is_plain(mut text: &[u8], escape: Escape, schema: &Schema) -> bool {
+/// through here, so this makes one pass and does not allocate. `known` is empty or a plain DN, in
+/// which every comma is a separator.
+#[inline]
+fn is_plain(mut text: &[u8], known: &[u8], escape: Escape, schema: &Schema) -> bool {
     loop {
         text = match text {
             [b'd', b'c', b'=', rest @ ..]
@@ -103,6 +122,7 @@ fn is_plain(mut text: &[u8], escape: Escape, schema: &Schema) -> bool {
         let end = text.iter().position(|byte| IS_SPECIAL[usize::from(*byte)]).unwrap_or(text.len());
         text = match text.split_at(end) {
             ([b' ' | b'#', ..] | [.., b' '], _) => return false,
+            (_, rest @ [b',', ..]) if known.ends_with(rest) => return true,
             (_, [b',', b' ', rest @ ..]) if escape == Escape::Hex => rest,
             (_, [b',', rest @ ..]) => rest,
             (_, rest) => return rest.is_empty(),
@@ -113,6 +133,20 @@ fn is_plain(mut text: &[u8], escape: Escape, schema: &Schema) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn earlier_dns_do_not_change_which_are_unusual(
+            texts in proptest::collection::vec(r"(cn|cn|CN)=(a|a|a |a\\|)((,|,|, |;)(o|o|O)=(x|x|#x)){0,3}", 0..50),
+        ) {
+            static SCHEMA: std::sync::LazyLock<Schema> = std::sync::LazyLock::new(Schema::shipped);
+            let texts = texts.iter().map(String::as_bytes);
+            for escape in [Escape::Character, Escape::Hex] {
+                let alone = texts.clone().filter(|text| !is_plain(text, &[], escape, &SCHEMA));
+                assert!(Dn::unusual(texts.clone(), escape, &SCHEMA).eq(alone));
+            }
+        }
+    }
 
     #[test]
     fn respelling_changes_only_unusual_dns() {

@@ -142,6 +142,36 @@ impl<'a> Cursor<'a> {
         self.step_back()
     }
 
+    /// Passes the value of each key that starts with `prefix` to `visit`, until that returns true.
+    /// This is faster than [`Cursor::next`], because it assembles few of the keys.
+    pub fn any_value(mut self, prefix: &[u8], mut visit: impl FnMut(&[u8]) -> bool) -> Result<bool, StoreError> {
+        // The value after the last one may have megabytes.
+        self.keys_only = true;
+        self.seek(prefix)?;
+        while self.valid && self.key.starts_with(prefix) {
+            self.load_value()?;
+            if visit(self.value()) {
+                return Ok(true);
+            }
+            let node = Node::new(&self.leaf);
+            // The current key starts with both prefixes, so the longer one contains the other.
+            let rest = prefix.get(node.prefix().len()..).unwrap_or_default();
+            let is_wanted = |index| rest.is_empty() || node.suffix(index).starts_with(rest);
+            for index in self.index + 1..node.count() {
+                let cell = node.value(index);
+                if cell.kind != ValueKind::Inline || !is_wanted(index) {
+                    break;
+                }
+                if visit(cell.bytes) {
+                    return Ok(true);
+                }
+                self.index = index;
+            }
+            self.next()?;
+        }
+        Ok(false)
+    }
+
     /// Moves to the record at `index`, or into the next leaf if `index` is past the end.
     fn settle_forward(&mut self) -> Result<bool, StoreError> {
         self.valid = false;
