@@ -49,9 +49,10 @@ impl ReadView {
                 .normalize_assertion(value, schema)
                 .map_err(|error| OpError::new(OpErrorKind::InvalidAttributeSyntax, error.to_string()))?,
         };
-        let is_equal = |own: &[u8]| match &certificate {
+        let mut scratch = Vec::new();
+        let mut is_equal = |own: &[u8]| match &certificate {
             Some(certificate) => certificate.matches(own),
-            None => rule.normalize(own, schema).is_ok_and(|own| own == wanted),
+            None => rule.has_key(own, &wanted, schema, &mut scratch),
         };
         let virtuals = self.config.virtuals;
         let groups = self.groups(&asker).filter(|_| description.options.is_empty());
@@ -81,13 +82,13 @@ impl ReadView {
                 }
             }
             found |= inherited.has(subtype);
-            equal |= inherited.values_of(subtype).any(is_equal);
+            equal |= inherited.values_of(subtype).any(&mut is_equal);
             let named = entry.attribute(subtype).filter(|own| own.has_options(&description.options));
             for own in named.filter(|own| may_compare(subtype, &own.description().options)) {
                 found = true;
                 equal |= match own.out_of_line() {
-                    None => own.values().any(is_equal),
-                    Some(_) if certificate.is_some() => out_of_line::any_of(&self.store, id, &own, is_equal)?,
+                    None => own.values().any(&mut is_equal),
+                    Some(_) if certificate.is_some() => out_of_line::any_of(&self.store, id, &own, &mut is_equal)?,
                     Some(_) => out_of_line::any_equal(&self.store, id, &own, (rule, &wanted[..]), schema, |_| true)?,
                 };
             }

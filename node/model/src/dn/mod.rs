@@ -13,7 +13,7 @@ mod tests;
 
 pub(crate) use key::put_varint;
 pub use key::{NormDn, NormRdn};
-pub(crate) use plain::plain_rdns;
+pub(crate) use plain::{plain_rdns, simple_leaf};
 
 use crate::error::DnError;
 

@@ -24,3 +24,21 @@ fn plain_rdn(text: &[u8]) -> Option<(&str, &[u8])> {
     }
     Some((std::str::from_utf8(name).ok()?, value))
 }
+
+/// The bytes that need neither an escape in a DN nor a mapping in a key.
+static IS_SIMPLE: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0_u8);
+    while byte < 0x80 {
+        table[byte as usize] = byte.is_ascii_alphanumeric() || matches!(byte, b' ' | b'-' | b'.' | b'@' | b'_');
+        byte += 1;
+    }
+    table
+};
+
+/// Returns the type and the value of the first RDN, if both are ASCII words and a comma follows.
+pub(crate) fn simple_leaf(text: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (name, rest) = text.split_at(text.iter().position(|byte| !byte.is_ascii_alphabetic())?);
+    let rest = rest.strip_prefix(b"=")?;
+    let (value, rest) = rest.split_at(rest.iter().position(|byte| !IS_SIMPLE[usize::from(*byte)])?);
+    rest.starts_with(b",").then_some((name, value))
+}

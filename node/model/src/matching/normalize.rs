@@ -3,7 +3,7 @@
 //! Values and DNs are mutually recursive: a DN contains values, and a value can be a DN.
 
 use super::MatchingRule;
-use crate::dn::{Dn, NormDn, NormRdn, Rdn, plain_rdns, put_varint};
+use crate::dn::{Dn, NormDn, NormRdn, Rdn, plain_rdns, put_varint, simple_leaf};
 use crate::error::{DnError, InvalidValue};
 use crate::oid::{is_descr, is_numeric_oid};
 use crate::prep::{self, Fold};
@@ -42,7 +42,7 @@ impl MatchingRule {
     }
 
     /// Returns whether a stored value has `key`. An invalid value has none. Overwrites `scratch`.
-    pub(crate) fn has_key(self, value: &[u8], key: &[u8], schema: &Schema, scratch: &mut Vec<u8>) -> bool {
+    pub fn has_key(self, value: &[u8], key: &[u8], schema: &Schema, scratch: &mut Vec<u8>) -> bool {
         self.may_have_key(value, &[key], schema, scratch)
             && self.normalize_into(value, schema, scratch).is_ok()
             && scratch == key
@@ -59,8 +59,13 @@ impl MatchingRule {
     ) -> bool {
         scratch.clear();
         // Members differ in their first RDN, which ends the key unless a bit string follows.
-        if matches!(self, MatchingRule::DistinguishedNameMatch | MatchingRule::UniqueMemberMatch) {
-            let leaf = plain_rdns(value).next().flatten().filter(|_| !value.ends_with(b"'B"));
+        if matches!(self, MatchingRule::DistinguishedNameMatch | MatchingRule::UniqueMemberMatch)
+            && !value.ends_with(b"'B")
+        {
+            if ends_differently(value, keys, schema) {
+                return false;
+            }
+            let leaf = plain_rdns(value).next().flatten();
             if plain_rdn_key(leaf, schema, scratch) && !keys.iter().any(|key| key.as_ref().ends_with(scratch)) {
                 return false;
             }
@@ -134,6 +139,23 @@ impl Rdn {
         key.push(0);
         Ok(NormRdn(key))
     }
+}
+
+/// Returns whether the first RDN of `dn` has a last word with which none of `keys` ends. In a word
+/// of ASCII, the usual rules change nothing but the case, so this need not normalise it.
+fn ends_differently(dn: &[u8], keys: &[impl AsRef<[u8]>], schema: &Schema) -> bool {
+    use MatchingRule as R;
+    let Some((name, value)) = simple_leaf(dn) else { return false };
+    let differs = |key: &[u8]| {
+        let word = value.iter().rev().take_while(|byte| **byte != b' ');
+        // A zero follows the value in the key.
+        word.zip(key.iter().rev().skip(1)).any(|(own, other)| !own.eq_ignore_ascii_case(other))
+    };
+    keys.iter().all(|key| differs(key.as_ref()))
+        && matches!(
+            schema.attribute(name).and_then(|attribute| attribute.equality),
+            Some(R::CaseIgnoreMatch | R::CaseIgnoreIa5Match | R::CaseExactMatch | R::CaseExactIa5Match)
+        )
 }
 
 /// Appends the attribute ID, the length of the normalised value, and that value.

@@ -277,7 +277,7 @@ fn the_table_is_in_the_order_of_the_variants() {
 
 /// Generates DNs that are plain, or one step away from it.
 fn nearly_plain_dn() -> impl Strategy<Value = Vec<u8>> {
-    let rdn = "(cn|CN|uid|dc|c|uidNumber|owner|jpegPhoto|nosuch|)=(a|A|1|de|é|a  B|cn=a|a{130}|)";
+    let rdn = "(cn|CN|uid|dc|c|uidNumber|owner|jpegPhoto|mobile|nosuch|)=(a|A|1|1-2|de|é|a  B|\\\\41|cn=a|a{130}|)";
     let odd = prop_oneof![
         prop::sample::select(&b" \t\0\"#+,;<=>\\'B"[..]).prop_map(|byte| vec![byte]),
         any::<u8>().prop_map(|byte| vec![byte]),
