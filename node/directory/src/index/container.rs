@@ -96,6 +96,17 @@ fn runs_of(words: &[u64; WORDS], count: usize) -> Vec<(u16, u16)> {
     runs
 }
 
+/// Returns the intersection of two lists of runs.
+fn overlaps(mut a: &[(u16, u16)], mut b: &[(u16, u16)]) -> Vec<(u16, u16)> {
+    let mut both = Vec::new();
+    while let ([own, a_rest @ ..], [other, b_rest @ ..]) = (a, b) {
+        let (first, last) = (own.0.max(other.0), own.1.min(other.1));
+        both.extend((first <= last).then_some((first, last)));
+        (a, b) = if own.1 < other.1 { (a_rest, b) } else { (a, b_rest) };
+    }
+    both
+}
+
 impl Container {
     /// Creates a container from strictly ascending values.
     pub fn from_sorted(values: &[u16]) -> Container {
@@ -267,6 +278,7 @@ impl Container {
             (Container::Array(values), set) | (set, Container::Array(values)) => {
                 Container::Array(values.iter().copied().filter(|value| set.contains(*value)).collect())
             }
+            (Container::Runs(a), Container::Runs(b)) => Container::Runs(overlaps(a, b)).normalised(),
             (a, b) => {
                 let mut words = a.to_words();
                 for (word, mask) in words.iter_mut().zip(b.to_words().iter()) {
