@@ -206,8 +206,7 @@ impl Batch {
         entry: &Entry,
         taken_in: &[AttributeDescription],
     ) -> Result<(), DirectoryError> {
-        let mut records = BTreeMap::new();
-        records.extend(encoded.outward(id, entry, &self.config.schema));
+        let mut records = BTreeMap::from_iter(encoded.outward(id, entry, &self.config.schema));
         self.remove_values(id, taken_in, &mut records)?;
         self.txn.put(ID2ENTRY, &tables::id_key(id), &encoded.bytes)?;
         Ok(records.into_iter().try_for_each(|(key, value)| self.txn.put(VALUES, &key, value))?)

@@ -35,13 +35,16 @@ struct Differences<'a> {
     bytes_left: usize,
 }
 
-/// Returns the values of `these` that `those` lacks.
-fn missing_from<'a>(those: &[Vec<u8>], these: &'a [Vec<u8>]) -> Vec<&'a Vec<u8>> {
-    if those.len() <= 1 || these.len() <= 1 {
-        return these.iter().filter(|value| !those.contains(value)).collect();
+/// Returns the values that only `old` has, and those that only `new` has, each in their order.
+fn removed_and_added<'a>(old: &'a [Vec<u8>], new: &'a [Vec<u8>]) -> [Vec<&'a Vec<u8>>; 2] {
+    if old.len() <= 1 || new.len() <= 1 {
+        return [(old, new), (new, old)]
+            .map(|(own, other)| own.iter().filter(|value| !other.contains(value)).collect());
     }
-    let those: BTreeSet<_> = those.iter().collect();
-    these.iter().filter(|value| !those.contains(value)).collect()
+    // Few values differ, so it is faster to look each one up among those.
+    let [before, after] = [old, new].map(BTreeSet::from_iter);
+    let differing: Vec<_> = before.symmetric_difference(&after).copied().collect();
+    [old, new].map(|own| own.iter().filter(|value| differing.binary_search(value).is_ok()).collect())
 }
 
 impl Differences<'_> {
@@ -49,7 +52,7 @@ impl Differences<'_> {
         if old == new {
             return;
         }
-        let (removed, added) = (missing_from(new, old), missing_from(old, new));
+        let [removed, added] = removed_and_added(old, new);
         if removed.is_empty() && added.is_empty() {
             return;
         }

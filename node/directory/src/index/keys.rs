@@ -5,6 +5,7 @@ use super::definition::{Index, Indexes};
 use super::grams;
 use super::record::{Kind, is_plain, write_record_key};
 use super::types::IndexTypes;
+use crate::tree::backlog::head_of;
 use bindery_model::entry::Entry;
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, AttributeType, Schema};
@@ -89,12 +90,16 @@ fn each_key_of_difference<V: AsRef<[u8]>>(
             None => drop(is_gained.insert(key.into(), Some(is_added))),
         });
     }
+    // Nearly all keys of the other values are absent, which a comparison of numbers shows sooner.
+    let heads: Vec<u64> = is_gained.keys().map(|key| head_of(key)).collect();
     for value in old.intersection(&new) {
         if is_gained.is_empty() {
             return;
         }
         maker.each_key(&[value], schema, &mut |key| {
-            is_gained.remove(key);
+            if heads.binary_search(&head_of(key)).is_ok() {
+                is_gained.remove(key);
+            }
         });
     }
     is_gained.into_iter().for_each(|(key, change)| change.into_iter().for_each(|is_added| emit(&key, is_added)));
