@@ -207,11 +207,12 @@ fn read_checkpoint(file: &StoreFile, cache: &Cache, meta: &Meta) -> Result<(Vec<
         if pointer.block + pointer.blocks() > meta.blocks {
             return Err(corrupt("roots page outside the file"));
         }
-        let bytes = cache.read_private(pointer)?;
-        if page::kind(&bytes) != Some(PageKind::Roots) {
+        let copy = cache.read_private(pointer)?;
+        let bytes = copy.bytes();
+        if page::kind(bytes) != Some(PageKind::Roots) {
             return Err(corrupt("not a roots page"));
         }
-        roots = TreeRoot::decode_all(page::payload(&bytes), pointer.block)?;
+        roots = TreeRoot::decode_all(page::payload(bytes), pointer.block)?;
         if roots.len() != meta.trees as usize {
             return Err(corrupt("number of trees"));
         }

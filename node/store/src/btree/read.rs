@@ -41,8 +41,8 @@ pub fn with_page_for<R>(
                 return visit(bytes);
             }
         }
-        if let PagedIn::Private(bytes) = cache.page_in(pointer, claimant)? {
-            return visit(&bytes);
+        if let PagedIn::Private(copy) = cache.page_in(pointer, claimant)? {
+            return visit(copy.bytes());
         }
     }
 }

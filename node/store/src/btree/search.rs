@@ -74,7 +74,7 @@ fn find<R, F: FnMut(&[u8]) -> R>(
                 reading = cache.read()?;
                 match loaded {
                     PagedIn::Cached => continue,
-                    PagedIn::Private(bytes) => step(&bytes, pointer, key, &mut read)?,
+                    PagedIn::Private(copy) => step(copy.bytes(), pointer, key, &mut read)?,
                 }
             }
         };

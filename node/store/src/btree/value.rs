@@ -2,6 +2,7 @@
 
 use super::pages::TxnPages;
 use super::read::{with_page, with_page_for};
+use crate::aligned::AlignedBuffer;
 use crate::cache::{Cache, Claimant};
 use crate::error::StoreError;
 use crate::layout::{
@@ -58,11 +59,12 @@ fn write_extent(pages: &mut TxnPages, tree: u32, value: &[u8]) -> Result<PagePtr
 /// Writes a value page straight to the file, bypassing the cache.
 fn write_direct(pages: &mut TxnPages, tree: u32, value: &[u8]) -> Result<PagePtr, StoreError> {
     let pointer = pages.extent(order_for(PAGE_HEADER_BYTES + value.len()))?;
-    let mut bytes = vec![0; pointer.bytes()];
-    page::stamp(&mut bytes, pointer, PageKind::Value, tree);
-    page::set_payload(&mut bytes, value);
-    page::seal(&mut bytes);
-    pages.shared().file.write(pointer.offset(), &bytes)?;
+    let mut buffer = AlignedBuffer::with_capacity(pointer.bytes());
+    let bytes = buffer.grow(pointer.bytes());
+    page::stamp(bytes, pointer, PageKind::Value, tree);
+    page::set_payload(bytes, value);
+    page::seal(bytes);
+    pages.shared().file.write(pointer.offset(), bytes)?;
     Ok(pointer)
 }
 
@@ -114,8 +116,8 @@ pub fn read_chain(cache: &Cache, length: usize, pointer: PagePtr) -> Result<Vec<
     let mut value = Vec::with_capacity(length);
     for part in parts {
         // Bypass the cache, so that one large value cannot evict everything else.
-        let bytes = cache.read_private(part)?;
-        let payload = payload_of(&bytes, part, PageKind::Value)?;
+        let copy = cache.read_private(part)?;
+        let payload = payload_of(copy.bytes(), part, PageKind::Value)?;
         if value.len() + payload.len() > length {
             return Err(corrupt(part.block));
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use super::desc::FrameState;
 use super::owned::Owned;
 use super::state::{Cache, Claimant};
+use crate::aligned::AlignedBuffer;
 use crate::error::StoreError;
 use crate::layout::PagePtr;
 use crate::page::{self, PageKind};
@@ -17,7 +18,7 @@ pub enum PagedIn {
     /// The page is cached, unless it has just been evicted again. Retry the lookup.
     Cached,
     /// The page bypassed the cache, and the caller gets a private copy.
-    Private(Vec<u8>),
+    Private(AlignedBuffer),
 }
 
 impl Cache {
@@ -102,12 +103,12 @@ impl Cache {
     }
 
     /// Reads a page into a heap buffer, bypassing the cache, and verifies it.
-    pub fn read_private(&self, pointer: PagePtr) -> Result<Vec<u8>, StoreError> {
-        let mut bytes = vec![0; pointer.bytes()];
-        self.file.read(pointer.offset(), &mut bytes)?;
+    pub fn read_private(&self, pointer: PagePtr) -> Result<AlignedBuffer, StoreError> {
+        let mut copy = AlignedBuffer::with_capacity(pointer.bytes());
+        self.file.read(pointer.offset(), copy.grow(pointer.bytes()))?;
         self.counters.page_ins.fetch_add(1, Ordering::Relaxed);
         self.counters.private_reads.fetch_add(1, Ordering::Relaxed);
-        page::verify(&bytes, pointer).inspect_err(|error| self.file.record_damage(error))?;
-        Ok(bytes)
+        page::verify(copy.bytes(), pointer).inspect_err(|error| self.file.record_damage(error))?;
+        Ok(copy)
     }
 }
