@@ -159,7 +159,7 @@ pub enum DirectoryError {
         /// Index of the last entry applied.
         applied: u64,
     },
-    /// The log raises the feature level beyond what this release supports. The node must be
+    /// The log has raised the feature level beyond what this release supports. The node must be
     /// upgraded.
     #[error("the log needs feature level {needed}, this version knows {known}")]
     FeatureLevel {

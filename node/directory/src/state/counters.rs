@@ -1,6 +1,7 @@
 //! The counters and other small state that any command may change.
 
 use super::session::Sessions;
+use crate::command::{FEATURE_LEVEL, LOCKS_LEVEL};
 use crate::error::DirectoryError;
 use crate::groups::Repair;
 use crate::history::History;
@@ -83,6 +84,10 @@ impl State {
         {
             return Err(DirectoryError::Format { found: format, known: FORMAT });
         }
+        let feature_level = number32(records, tables::META_FEATURE)?.unwrap_or(1);
+        if feature_level > FEATURE_LEVEL {
+            return Err(DirectoryError::FeatureLevel { needed: feature_level, known: FEATURE_LEVEL });
+        }
         let applied = match records.record(META, tables::META_APPLIED, LogPosition::parse)? {
             None => None,
             Some(Some(position)) => Some(position),
@@ -104,7 +109,7 @@ impl State {
             time_us: number64(records, tables::META_TIME)?.unwrap_or(0),
             renames: number64(records, tables::META_RENAMES)?.unwrap_or(0),
             schema_time_us: number64(records, tables::META_SCHEMA_TIME)?.unwrap_or(0),
-            feature_level: number32(records, tables::META_FEATURE)?.unwrap_or(1),
+            feature_level,
             founded: records.record(META, tables::META_SETTINGS, |_| ())?.is_some(),
         })
     }
@@ -112,7 +117,11 @@ impl State {
     /// Writes the counters and sessions. `txn` must be the transaction of the commands that
     /// changed them. The load is written separately, by [`LoadUnderWay::save`].
     pub(crate) fn save(&mut self, txn: &mut WriteTxn) -> Result<(), DirectoryError> {
-        let format = if self.history.is_some() { FORMAT } else { tables::FIRST_FORMAT };
+        let format = match self.history {
+            _ if self.feature_level >= LOCKS_LEVEL => FORMAT,
+            Some(_) => tables::HISTORY_FORMAT,
+            None => tables::FIRST_FORMAT,
+        };
         txn.put(META, tables::META_FORMAT, &format.to_be_bytes())?;
         if let Some(position) = self.applied {
             txn.put(META, tables::META_APPLIED, &position.encode())?;

@@ -66,7 +66,10 @@ const META_SESSION_PREFIX: &[u8] = b"session/";
 pub const FIRST_FORMAT: u32 = 1;
 /// The layout from feature level 2. The first release refuses it, and so cannot apply commands
 /// without keeping references and the history.
-pub const FORMAT: u32 = 2;
+pub const HISTORY_FORMAT: u32 = 2;
+/// The same layout from feature level 6. Earlier versions check only this number when they open a
+/// store, and would diverge at a level that they do not know.
+pub const FORMAT: u32 = 3;
 
 /// A normalised RDN of this length or more is truncated in its [`DN`] key, and its hash is
 /// appended. This keeps keys short, and within the store's limit of 1,024 bytes.

@@ -2,7 +2,10 @@
 
 use super::*;
 use crate::change::op::schema_add;
-use crate::command::{LOCKS_LEVEL, Transaction};
+use crate::command::{FEATURE_LEVEL, LOCKS_LEVEL, Transaction};
+use crate::error::DirectoryError;
+use crate::state::applied::label;
+use crate::whole::install::{make_durable, store_path};
 use bindery_model::filter::Filter;
 
 /// Runs `test` with Ann and Bob just below the level, and then at the level.
@@ -84,4 +87,22 @@ fn the_assertion_of_an_add_sees_the_dn() {
         });
         assert_eq!(is_added, [false, holds], "{filter}");
     }
+}
+
+#[test]
+fn the_format_keeps_out_versions_that_do_not_check_the_level() {
+    let formats = below_and_at(|node| node.view().store().get_vec(tables::META, tables::META_FORMAT).unwrap().unwrap());
+    assert_eq!(formats, [2_u32, 3].map(u32::to_be_bytes));
+}
+
+#[test]
+fn a_store_at_an_unknown_level_does_not_open() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = bindery_store::Store::open(Arc::new(OsFiles), &store_path(folder.path()), options().store).unwrap();
+    let mut txn = store.begin();
+    txn.put(tables::META, tables::META_FEATURE, &(FEATURE_LEVEL + 1).to_be_bytes()).unwrap();
+    txn.commit(&label(None)).unwrap();
+    make_durable(store, None).unwrap();
+    let opened = Directory::open(Arc::new(OsFiles), folder.path(), options());
+    assert!(matches!(opened, Err(DirectoryError::FeatureLevel { known: FEATURE_LEVEL, .. })));
 }
