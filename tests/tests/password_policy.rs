@@ -251,12 +251,17 @@ fn a_lock_stops_the_writes_on_a_node_that_has_not_applied_it() {
         let mut ada = Client::bound(follower.ldap, ADA, RIGHT).unwrap();
         ada.modify(ADA, &[(Replace, "title", &["before"])]).unwrap().ok();
         admin = Client::admin(leader.ldap).unwrap();
+        let identifier = ada.extended(extended::TRANSACTION_START, None).unwrap().value.unwrap();
+        let queued = [Asked::new(control::TRANSACTION, |out| out.extend(&identifier))];
+        let write = |ada: &mut Client| ada.modify(ADA, &[(Replace, "title", &["after"])]);
         // Nor may the node refuse a write for a lock that has been lifted.
-        for (is_locked, code) in [("TRUE", 50), ("FALSE", 0)] {
+        for (is_locked, controls, code) in
+            [("TRUE", &[][..], 50), ("FALSE", &[], 0), ("TRUE", &[], 50), ("FALSE", &queued, 0)]
+        {
             signal(follower.pid(), Signal::STOP);
             admin.modify(ADA, &[(Replace, "nsAccountLock", &[is_locked])]).unwrap().ok();
             std::thread::scope(|scope| {
-                scope.spawn(|| ada.modify(ADA, &[(Replace, "title", &["after"])]).unwrap().is(code));
+                scope.spawn(|| ada.with(controls, write).is(code));
                 std::thread::sleep(Duration::from_millis(50));
                 signal(follower.pid(), Signal::CONT);
             });

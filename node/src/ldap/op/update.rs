@@ -27,8 +27,11 @@ pub enum Update<'a> {
 impl Update<'_> {
     /// Builds the command. Tries again if this node refused it on a state that proves outdated.
     pub async fn prepare(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
-        // A transaction confirms the account once, when it commits.
-        let confirms = controls.rare().transaction.is_none() && connection.must_confirm_account();
+        let confirms = match controls.rare().transaction {
+            // A transaction confirms an active account once, when it commits.
+            Some(_) => connection.has_confirmed_account() && connection.require_active_now().is_err(),
+            None => connection.must_confirm_account(),
+        };
         if confirms || self.judges_password(connection) {
             connection.catch_up().await?;
             return self.attempt(connection, controls).await;
