@@ -193,3 +193,43 @@ fn handles_can_be_sent_between_threads() {
     sent::<bindery_store::WriteTxn>();
     sent::<bindery_store::Cursor<'static>>();
 }
+
+#[test]
+fn a_long_value_is_cached_only_in_spare_frames() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(&dir, 16 << 20);
+    let page_ins_of = |key: &[u8], value: &[u8]| {
+        let before = store.stats().cache.page_ins;
+        assert_eq!(store.view().get(T, key, |own| own == value).unwrap(), Some(true));
+        store.stats().cache.page_ins - before
+    };
+    // Later rounds reuse the blocks of values that were cached, and of ones that were rolled back.
+    for round in 0..6 {
+        let (mut txn, value) = (store.begin(), vec![round; 2_000_000]);
+        txn.put(T, b"photo", &vec![!round; value.len()]).unwrap();
+        assert_eq!(txn.get(T, b"photo", |own| own[0]).unwrap(), Some(!round));
+        drop(txn);
+        let mut txn = store.begin();
+        txn.put(T, b"photo", &value).unwrap();
+        txn.commit(b"").unwrap();
+        assert_eq!([page_ins_of(b"photo", &value), page_ins_of(b"photo", &value)], [2, 0]);
+    }
+    let (mut txn, film) = (store.begin(), vec![9; 40 << 20]);
+    txn.put(T, b"film", &film).unwrap();
+    txn.commit(b"").unwrap();
+    store.checkpoint().unwrap();
+    assert!(page_ins_of(b"film", &film) > 40);
+    assert_eq!(page_ins_of(b"photo", &vec![5; 2_000_000]), 0);
+}
+
+#[test]
+fn verifying_does_not_warm_clean_pages() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(&dir, 4 << 20);
+    let mut txn = store.begin();
+    (0..5000u32).for_each(|number| txn.put(T, &number.to_be_bytes(), &[1; 100]).unwrap());
+    txn.commit(b"").unwrap();
+    store.checkpoint().unwrap();
+    let hits = store.stats().cache.hits;
+    assert_eq!((store.verify().unwrap().records, store.stats().cache.hits), (5000, hits));
+}

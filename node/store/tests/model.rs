@@ -289,6 +289,11 @@ impl World {
         if let Some(((_, k), v)) = expected {
             assert_eq!((cursor.key(), cursor.value()), (&k[..], &v[..]));
         }
+        let (mut lazy, mut out) = (txn.cursor(TreeId(tree)).keys_only(), vec![7]);
+        if lazy.seek(&key).unwrap() {
+            lazy.append_value(&mut out).unwrap();
+            assert_eq!((lazy.value_bytes().unwrap(), out[0], &out[1..]), (cursor.value().len(), 7, cursor.value()));
+        }
         let expected = working.range((tree, vec![])..(tree, key.clone())).next_back();
         assert_eq!(cursor.seek_last_before(&key).unwrap(), expected.is_some());
         if let Some(((_, k), v)) = expected {

@@ -218,20 +218,40 @@ impl<'a> Cursor<'a> {
         if !self.is_outside {
             return Ok(());
         }
-        let cell = Node::new(&self.leaf).value(self.index);
-        let (length, pointer) = decode_reference(cell.bytes, self.leaf_pointer.map_or(0, |p| p.block))?;
-        if cell.kind == ValueKind::Chain {
-            // Both values may have megabytes, so free one before reading the other.
-            self.outside = Vec::new();
-            self.outside = value::read_chain(self.cache, length, pointer)?;
+        let mut outside = std::mem::take(&mut self.outside);
+        outside.clear();
+        if outside.capacity() < self.value_bytes()? {
+            // Growing would copy the last value, and both may have megabytes.
+            outside = Vec::new();
+        }
+        self.append_value(&mut outside)?;
+        self.outside = outside;
+        Ok(())
+    }
+
+    /// Returns the length of the value without loading it. The cursor must be on a record.
+    pub fn value_bytes(&self) -> Result<usize, StoreError> {
+        Ok(if self.is_outside { self.reference()?.1 } else { self.value().len() })
+    }
+
+    /// Copies the value from its pages to the end of `out`. The cursor must be on a record.
+    pub fn append_value(&self, out: &mut Vec<u8>) -> Result<(), StoreError> {
+        if !self.is_outside {
+            out.extend_from_slice(self.value());
             return Ok(());
         }
-        let claimant = self.claimant();
-        let outside = &mut self.outside;
-        value::with_outside(self.cache, claimant, cell.kind, length, pointer, |bytes| {
-            outside.clear();
-            outside.extend_from_slice(bytes);
-        })
+        let (kind, length, pointer) = self.reference()?;
+        if kind == ValueKind::Chain {
+            return value::append_chain(self.cache, length, pointer, out);
+        }
+        value::with_outside(self.cache, self.claimant(), kind, length, pointer, |bytes| out.extend_from_slice(bytes))
+    }
+
+    /// Returns the kind, the length and the page of a value outside its leaf.
+    fn reference(&self) -> Result<(ValueKind, usize, PagePtr), StoreError> {
+        let cell = Node::new(&self.leaf).value(self.index);
+        let (length, pointer) = decode_reference(cell.bytes, self.leaf_pointer.map_or(0, |leaf| leaf.block))?;
+        Ok((cell.kind, length, pointer))
     }
 
     /// Returns the current value without copying a long one. Call it once per record.

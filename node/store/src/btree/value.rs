@@ -106,27 +106,26 @@ pub fn with_outside<R>(
             if payload.len() == length { Ok(read(payload)) } else { Err(corrupt(pointer.block)) }
         });
     }
-    Ok(read(&read_chain(cache, length, pointer)?))
+    let mut value = Vec::new();
+    append_chain(cache, length, pointer, &mut value)?;
+    Ok(read(&value))
 }
 
-/// Reads a value that spans several pages.
-pub fn read_chain(cache: &Cache, length: usize, pointer: PagePtr) -> Result<Vec<u8>, StoreError> {
+/// Appends a value that spans several pages to `out`.
+pub fn append_chain(cache: &Cache, length: usize, pointer: PagePtr, out: &mut Vec<u8>) -> Result<(), StoreError> {
     let corrupt = |block| StoreError::Corrupt { block, what: "value length" };
-    let parts = chain_pages(cache, pointer, length)?;
-    let mut value = Vec::with_capacity(length);
+    let (parts, mut left) = (chain_pages(cache, pointer, length)?, length);
+    out.reserve(length);
     for part in parts {
-        // Bypass the cache, so that one large value cannot evict everything else.
-        let copy = cache.read_private(part)?;
-        let payload = payload_of(copy.bytes(), part, PageKind::Value)?;
-        if value.len() + payload.len() > length {
-            return Err(corrupt(part.block));
-        }
-        value.extend_from_slice(payload);
+        // Read as a scan, so that one large value cannot evict everything else.
+        with_page_for(cache, part, Claimant::Scan, |bytes| {
+            let payload = payload_of(bytes, part, PageKind::Value)?;
+            left = left.checked_sub(payload.len()).ok_or_else(|| corrupt(part.block))?;
+            out.extend_from_slice(payload);
+            Ok(())
+        })?;
     }
-    if value.len() != length {
-        return Err(corrupt(pointer.block));
-    }
-    Ok(value)
+    if left == 0 { Ok(()) } else { Err(corrupt(pointer.block)) }
 }
 
 /// Frees the pages of a replaced or deleted value.

@@ -77,22 +77,19 @@ impl Cache {
         page::verify(bytes, pointer).inspect_err(|error| self.file.record_damage(error))
     }
 
-    /// Returns a copy of the page if the cache holds a newer state than the file.
+    /// Returns a copy of the page if the cache holds a newer state than the file. A clean page
+    /// does not count as accessed, or a scrub would make all pages look warm.
     pub fn copy_if_dirty(&self, pointer: PagePtr) -> Result<Option<Vec<u8>>, StoreError> {
-        let reading = self.read()?;
-        let bytes = loop {
-            if let Some(bytes) = reading.page(pointer)? {
-                break bytes;
-            }
-            if !self.contains(pointer.block) {
-                return Ok(None);
-            }
-        };
-        let newer = {
+        let is_dirty = || {
             let _inner = self.inner.lock();
             self.table.find(pointer.block).is_some_and(|frame| self.desc(frame).state() != FrameState::Clean)
         };
-        Ok(newer.then(|| bytes.to_vec()))
+        while is_dirty() {
+            if let Some(bytes) = self.read()?.page(pointer)? {
+                return Ok(Some(bytes.to_vec()));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns whether a page is cached at `block`, checking under the lock. A lock-free lookup
