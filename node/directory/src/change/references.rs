@@ -310,7 +310,7 @@ impl Batch {
             let prefix = out_of_line::prefix(id, description);
             let (mut old, mut new, mut read) = (Vec::new(), Vec::new(), 0);
             is_complete &=
-                !out_of_line::any(&self.txn, &tables::value_key_prefix(&prefix, stale.target), |_, value| {
+                !out_of_line::any_value(&self.txn, &tables::value_key_prefix(&prefix, stale.target), |value| {
                     read += 1;
                     old.extend(stale.matches(&stale.key(value)).then(|| value.to_vec()));
                     old.len() == LARGE_VALUES_MAX

@@ -98,6 +98,13 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
         self.direct().iter().any(|group| self.visit_name(member_of, *group, visit))
     }
 
+    fn any_length(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, usize) -> bool) -> bool {
+        match self.is_member_of(test) {
+            true => self.any_value(test, &mut |id, value| visit(id, value.len())),
+            false => self.inner.any_length(test, visit),
+        }
+    }
+
     fn any_equal(
         &self,
         test: &AttributeTest,

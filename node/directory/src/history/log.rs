@@ -7,6 +7,7 @@ use crate::settings::InForce;
 use crate::tree::records::Records;
 use crate::tree::tables::{HISTORY, META, META_HISTORY};
 use bindery_store::WriteTxn;
+use bytes::Bytes;
 use prost::Message;
 
 /// Records that one command may trim: more than it can append, in a few milliseconds.
@@ -87,7 +88,7 @@ impl History {
             return Ok(());
         }
         let (mut expired, bytes_before) = (Vec::new(), self.bytes);
-        let mut cursor = txn.cursor(HISTORY);
+        let mut cursor = txn.cursor(HISTORY).keys_only();
         let mut found = cursor.seek_first()?;
         while found {
             let position = Position::from_key(cursor.key()).ok_or_else(corrupt)?;
@@ -99,7 +100,7 @@ impl History {
             {
                 break;
             }
-            self.bytes = self.bytes.saturating_sub((cursor.key().len() + cursor.value().len()) as u64);
+            self.bytes = self.bytes.saturating_sub((cursor.key().len() + cursor.value_bytes()?) as u64);
             self.floor = position;
             expired.push(position);
             found = cursor.next()?;
@@ -124,14 +125,16 @@ impl History {
         records: &impl Records,
         after: Position,
     ) -> Result<Option<(Position, ChangeRecord)>, DirectoryError> {
-        let mut cursor = records.scan(HISTORY);
+        let mut cursor = records.scan(HISTORY).keys_only();
         let mut key = after.key();
         key.push(0);
         if !cursor.seek(&key)? {
             return Ok(None);
         }
         let position = Position::from_key(cursor.key()).ok_or_else(corrupt)?;
-        let record = ChangeRecord::decode(cursor.value()).map_err(|_| corrupt())?;
+        cursor.load_value()?;
+        // From a slice, prost would copy each value twice.
+        let record = ChangeRecord::decode(Bytes::from(cursor.take_value())).map_err(|_| corrupt())?;
         let has_more =
             cursor.next()? && Position::from_key(cursor.key()).is_some_and(|next| next.mark == position.mark);
         Ok(Some((if has_more { position } else { position.mark.end() }, record)))

@@ -159,6 +159,13 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Cand
         found || self.any_virtual(test, visit)
     }
 
+    fn any_length(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, usize) -> bool) -> bool {
+        if self.is_detailed(test) {
+            return self.any_value(test, &mut |id, value| visit(id, value.len()));
+        }
+        self.whole.any_length(test, visit) || self.any_virtual(test, &mut |id, value| visit(id, value.len()))
+    }
+
     fn any_equal(
         &self,
         test: &AttributeTest,

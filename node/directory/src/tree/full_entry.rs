@@ -46,8 +46,8 @@ impl<'a, R: Records> FullEntry<'a, R> {
     ) -> bool {
         self.entry.any_value(test, &mut |_, value| visit(value))
             || self.any_out_of_line(test, |attribute| {
-                let prefix = tables::value_key_prefix(&out_of_line::prefix(self.id, &attribute.description()), start);
-                out_of_line::any(self.records, &prefix, |_, value| visit(value))
+                let prefix = tables::value_key_prefix(&out_of_line::prefix_of(self.id, &attribute), start);
+                out_of_line::any_value(self.records, &prefix, &mut visit)
             })
     }
 
@@ -87,6 +87,16 @@ impl<R: Records> EntryValues for FullEntry<'_, R> {
         self.entry.any_value(test, visit)
             || self.any_out_of_line(test, |attribute| {
                 out_of_line::any_of(self.records, self.id, &attribute, |value| visit(attribute.id(), value))
+            })
+    }
+
+    fn any_length(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, usize) -> bool) -> bool {
+        self.entry.any_length(test, visit)
+            || self.any_out_of_line(test, |attribute| {
+                let prefix = out_of_line::prefix_of(self.id, &attribute);
+                out_of_line::any_record(self.records, &prefix, |cursor| {
+                    Ok(visit(attribute.id(), cursor.value_bytes()?))
+                })
             })
     }
 

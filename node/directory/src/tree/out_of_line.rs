@@ -9,7 +9,7 @@ use super::tables::{self, VALUES};
 use crate::error::DirectoryError;
 use bindery_model::dn::Dn;
 use bindery_model::entry::{Attribute, AttributeDescription};
-use bindery_model::entry_codec::{OutOfLine, StoredAttribute, element_bytes, put_value};
+use bindery_model::entry_codec::{OutOfLine, StoredAttribute, element_bytes, put_value, put_value_head};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttributeType, Schema};
 use bindery_store::Cursor;
@@ -22,6 +22,8 @@ const BYTES_MAX: usize = 64 << 10;
 /// are half the upper limits, so that an attribute near a limit does not keep moving.
 const REINLINE_COUNT: u64 = 128;
 const REINLINE_BYTES: u64 = 32 << 10;
+/// A longer value has pages of its own in the store. So has an entry that contains it.
+const LONG_VALUE_BYTES: usize = 4 << 10;
 
 /// The memory that a change needs, as a multiple of the size of its values. Short values need the
 /// most, for their allocations, normal forms and index keys.
@@ -79,7 +81,7 @@ pub(crate) fn prefix(id: u64, description: &AttributeDescription) -> Vec<u8> {
     tables::values_prefix(id, description.id.0, &description.options_text())
 }
 
-fn prefix_of(id: u64, attribute: &StoredAttribute<'_>) -> Vec<u8> {
+pub(crate) fn prefix_of(id: u64, attribute: &StoredAttribute<'_>) -> Vec<u8> {
     tables::values_prefix(id, attribute.id().0, attribute.options_text())
 }
 
@@ -143,14 +145,23 @@ pub(crate) fn read(records: &impl Records, prefix: &[u8], count_max: usize) -> R
     Ok(values)
 }
 
-/// Works like [`any`] for a stored attribute, but passes only the values.
+/// Works like [`any`], but passes only the values, which is faster.
+pub(crate) fn any_value(
+    records: &impl Records,
+    prefix: &[u8],
+    visit: impl FnMut(&[u8]) -> bool,
+) -> Result<bool, DirectoryError> {
+    Ok(records.scan(VALUES).any_value(prefix, visit)?)
+}
+
+/// Works like [`any_value`] for a stored attribute.
 pub(crate) fn any_of(
     records: &impl Records,
     id: u64,
     attribute: &StoredAttribute<'_>,
     visit: impl FnMut(&[u8]) -> bool,
 ) -> Result<bool, DirectoryError> {
-    Ok(records.scan(VALUES).any_value(&prefix_of(id, attribute), visit)?)
+    any_value(records, &prefix_of(id, attribute), visit)
 }
 
 /// Returns whether the attribute has a value that `rule` normalises to `normal` and that `visit`
@@ -184,12 +195,24 @@ pub(crate) fn put_ber(
 ) -> Result<(), DirectoryError> {
     let start = out.len();
     let mut count = 0;
-    any_of(records, id, attribute, |value| {
+    let mut is_too_long = |out: &[u8]| {
         count += 1;
-        put_value(value, out);
         // Stop if the declared length is exceeded, since a client would misparse the excess.
         (out.len() - start) as u64 > size.bytes
-    })?;
+    };
+    if size.bytes / LONG_VALUE_BYTES as u64 >= size.count {
+        // This saves a copy of each value, but costs more per key.
+        any_record(records, &prefix_of(id, attribute), |cursor| {
+            put_value_head(cursor.value_bytes()?, out);
+            cursor.append_value(out)?;
+            Ok(is_too_long(out))
+        })?;
+    } else {
+        any_of(records, id, attribute, |value| {
+            put_value(value, out);
+            is_too_long(out)
+        })?;
+    }
     if count != size.count || (out.len() - start) as u64 != size.bytes {
         let number = attribute.id().0;
         return Err(DirectoryError::inconsistent(format!(

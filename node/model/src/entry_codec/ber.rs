@@ -45,6 +45,11 @@ pub fn put_value(value: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(value);
 }
 
+/// Works like [`put_value`], but the caller appends the value's `bytes` itself.
+pub fn put_value_head(bytes: usize, out: &mut Vec<u8>) {
+    put_header(OCTET_STRING, bytes, out);
+}
+
 /// Splits the first value off `input`.
 #[inline]
 pub(super) fn take_value(input: &[u8]) -> Option<(&[u8], &[u8])> {

@@ -37,7 +37,7 @@ mod templates;
 mod type_set;
 mod varint;
 
-pub use ber::{element_bytes, put_partial_attribute, put_value};
+pub use ber::{element_bytes, put_partial_attribute, put_value, put_value_head};
 pub use encode::{encode, encode_partly};
 pub use stored::{Rows, StoredAttribute, StoredEntry, Undecoded, Values};
 pub use templates::Templates;

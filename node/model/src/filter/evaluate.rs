@@ -6,6 +6,7 @@ use crate::entry::Entry;
 use crate::entry_codec::StoredEntry;
 use crate::matching::{MatchingRule, substrings_match};
 use crate::schema::{AttrId, Schema};
+use std::cell::Cell;
 
 /// A truth value, ordered so that AND is the minimum of its operands and OR is the maximum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +48,12 @@ pub trait EntryValues {
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
         self.any_value(test, visit)
+    }
+
+    /// Works like [`Self::any_value`], but passes only the length of each value. Override it if
+    /// the values are costly to read.
+    fn any_length(&self, test: &AttributeTest, visit: &mut dyn FnMut(AttrId, usize) -> bool) -> bool {
+        self.any_value(test, &mut |id, value| visit(id, value.len()))
     }
 
     /// Returns whether nested groups link this entry with the entry whose normalised DN is `key`.
@@ -134,10 +141,14 @@ pub(super) fn evaluate(filter: &ResolvedFilter, context: &mut Context<'_>) -> Tr
 
 pub(super) fn item(test: &AttributeTest, assertion: &Assertion, context: &mut Context<'_>) -> Tri {
     let Context { schema, entry, scratch, budget } = context;
+    let budget = Cell::from_mut(budget);
+    // An exhausted budget stops this item, and each later one at its first value.
+    let exhausts = |bytes: usize| {
+        budget.set(budget.get().saturating_sub(1 + bytes as u64 / BYTES_PER_BUDGET_UNIT));
+        budget.get() == 0
+    };
     let mut visit = |id: AttrId, value: &[u8]| {
-        *budget = budget.saturating_sub(1 + value.len() as u64 / BYTES_PER_BUDGET_UNIT);
-        // An exhausted budget stops this item, and each later one at its first value.
-        *budget == 0 || entry.is_readable(id, &test.options) && matches(assertion, value, schema, scratch)
+        exhausts(value.len()) || entry.is_readable(id, &test.options) && matches(assertion, value, schema, scratch)
     };
     let found = match assertion {
         Assertion::InChain { key } => {
@@ -153,6 +164,10 @@ pub(super) fn item(test: &AttributeTest, assertion: &Assertion, context: &mut Co
             }
         }
         Assertion::Equality { rule, key } => entry.any_equal(test, *rule, key, &mut visit),
+        // The length still counts, because all versions must refuse the same assertions in apply.
+        Assertion::Present => {
+            entry.any_length(test, &mut |id, bytes| exhausts(bytes) || entry.is_readable(id, &test.options))
+        }
         _ => entry.any_value(test, &mut visit),
     };
     if found {
