@@ -207,10 +207,10 @@ async fn names(plan: &Plan) -> Result<Vec<(u32, String)>, BenchError> {
         while left > 0 {
             let receive = client.receive(|message| match &message.response {
                 Response::SearchEntry(entry) => {
-                    let number = batch[message.id as usize - 2];
-                    found.push((number, String::from_utf8_lossy(entry.dn).into_owned()));
+                    let asked = (2..).zip(batch).find(|(id, _)| *id == message.id);
+                    found.extend(asked.map(|(_, number)| (*number, String::from_utf8_lossy(entry.dn).into_owned())));
                 }
-                Response::SearchDone(_) => left -= 1,
+                Response::SearchDone(_) => left = left.saturating_sub(1),
                 _ => {}
             });
             timeout(STALL_MAX, receive).await.map_err(|_| BenchError::Stalled)??;
@@ -236,6 +236,7 @@ mod tests {
     #[tokio::test]
     async fn a_server_that_falls_silent_ends_the_measurement() {
         const BOUND: &[u8] = b"\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x00\x04\x00\x04\x00";
+        const UNASKED_ENTRY: &[u8] = b"\x30\x09\x02\x01\x63\x64\x04\x04\x00\x30\x00";
         // Reads look up their DNs first.
         for kind in [Kind::Search, Kind::Read] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -259,6 +260,7 @@ mod tests {
                 stream.read_buf(&mut Vec::new()).await.unwrap();
                 stream.write_all(BOUND).await.unwrap();
                 stream.read_u8().await.unwrap();
+                stream.write_all(UNASKED_ENTRY).await.unwrap();
                 tokio::time::pause();
                 stream
             });
