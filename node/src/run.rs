@@ -49,12 +49,14 @@ pub enum RunError {
         source: std::io::Error,
     },
     /// The directory cannot be opened.
-    #[error("{folder}: {source}\nnothing was changed; if the disk is damaged, stop this node, empty its data directory and start it again: the cluster replaces it", folder = folder.display())]
+    #[error("{folder}: {source}\nnothing was changed; {advice}", folder = folder.display())]
     Directory {
         /// The folder of the store.
         folder: PathBuf,
         #[source]
         source: DirectoryError,
+        /// What the administrator can do.
+        advice: &'static str,
     },
     /// The store has data, but nothing says which cluster it is from.
     #[error("{data} has a store, but its folder \"raft\" is missing, so it may be from another cluster: move \"store\" away too, and the node copies the data from its peers", data = .0.display())]
@@ -256,7 +258,8 @@ async fn open_directory(
         }
         opened => opened,
     };
-    let (directory, machine) = opened.map_err(|source| RunError::Directory { folder, source })?;
+    let (directory, machine) =
+        opened.map_err(|source| RunError::Directory { folder, advice: repair::advice(&source, has_peers), source })?;
     // The log would continue a history that this store may not share.
     if has_peers && directory.view().applied_index() > 0 && !data_dir::has_raft_state(&config.data) {
         return Err(RunError::OrphanedStore(config.data.clone()));

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bindery_directory::{Directory, DirectoryOptions};
+use bindery_directory::{Directory, DirectoryError, DirectoryOptions};
 use bindery_raft::{Cluster, Options, SystemRandomness};
 use bindery_store::OsFiles;
 use tokio::sync::watch;
@@ -99,4 +99,31 @@ pub async fn replace_store(
         Ok(std::fs::remove_dir_all(work)?)
     };
     tokio::task::spawn_blocking(replace).await?
+}
+
+/// Says what to do about a store that cannot be opened. Without peers, it may be the only copy.
+pub fn advice(error: &DirectoryError, has_peers: bool) -> &'static str {
+    match error {
+        DirectoryError::Format { .. } | DirectoryError::FeatureLevel { .. } => {
+            "a newer version of Bindery has written this store: start that version"
+        }
+        _ if has_peers => {
+            "if the disk is damaged, stop this node, empty its data directory and start it again: the cluster replaces it"
+        }
+        _ => "if the disk is damaged, move the data directory away and use \"bindery restore\" with your latest backup",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_damaged_store_with_peers_is_to_be_emptied() {
+        let newer =
+            [DirectoryError::Format { found: 9, known: 3 }, DirectoryError::FeatureLevel { needed: 9, known: 3 }];
+        assert!(newer.iter().all(|error| !advice(error, true).contains("empty")));
+        let damaged = DirectoryError::inconsistent("applied position");
+        assert_eq!([true, false].map(|has_peers| advice(&damaged, has_peers).contains("empty")), [true, false]);
+    }
 }
