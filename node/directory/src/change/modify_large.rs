@@ -54,7 +54,7 @@ pub(crate) fn decide(
         }
         let attribute = attribute_type(&description, &batch.config.schema)?;
         let by_value = |step: &&Modification| matches!(step.op, ModOp::Add | ModOp::Delete) && !step.values.is_empty();
-        if !attribute.single_value && steps.iter().all(by_value) {
+        if !attribute.single_value && !batch.config.layout().reads_whole(size) && steps.iter().all(by_value) {
             let mut change = LargeChange { description: description.clone(), slots: BTreeMap::new(), size };
             for step in steps {
                 change.apply(batch, id, attribute, step, leniency)?;
@@ -204,7 +204,10 @@ impl Batch {
         new: &Entry,
         changes: &[LargeChange],
     ) -> Result<(), DirectoryError> {
-        if old.large.is_empty() {
+        let has_index = |(own, _): &Large| {
+            keys::maintained(&self.config.indexes).any(|(index, _)| is_indexed(index, own, &self.config.schema))
+        };
+        if old.large.is_empty() || self.config.layout().separates_photos && !old.large.iter().any(has_index) {
             self.change_indexes(id, Some(&old.entry), Some(new));
             return Ok(());
         }

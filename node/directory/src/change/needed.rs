@@ -45,5 +45,5 @@ pub(super) fn load(
     // An entry that enters a domain must claim all its unique values.
     needed.extend(config.unique.attributes().flat_map(|own| schema.subtypes(own)).copied());
     let is_filtered = |id| config.unique.domains.iter().any(|domain| domain.looks_at(id));
-    stored::load_partly(&batch.txn, id, |id| needed.contains(&id) || is_filtered(id))
+    stored::load_partly(&batch.txn, id, config.layout(), |id| needed.contains(&id) || is_filtered(id))
 }

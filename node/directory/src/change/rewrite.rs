@@ -88,7 +88,7 @@ impl Rewrite {
         let mut kept = old.large.clone();
         modify_large::resize(&mut kept, &large);
         let encoded =
-            stored::encode_partly(&batch.config.schema, old.parent, &old.rdn, (&entry, &old.undecoded), &kept)?;
+            stored::encode_partly(batch.config.layout(), old.parent, &old.rdn, (&entry, &old.undecoded), &kept)?;
 
         batch.change_indexes_large(id, &old, &entry, &large)?;
         batch.put_entry(id, &encoded, &entry, &old.taken_in)?;

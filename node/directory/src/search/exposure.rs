@@ -130,7 +130,7 @@ impl ReadView {
         let mut found = None;
         self.examine_entries(|id, entry| {
             let wanted = if found.is_none() { &secrets[..] } else { &secrets[..1] };
-            for &secret in wanted.iter().filter(|secret| entry.values_of(secret.id).next().is_some()) {
+            for &secret in wanted.iter().filter(|secret| entry.has(secret.id)) {
                 if shows(&*asker.on_id(id)?, secret) {
                     found = Some((secret, self.dn_of(id)?.unwrap_or_default()));
                     if secret.id == password.id {

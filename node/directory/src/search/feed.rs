@@ -181,8 +181,7 @@ impl Feed<'_> {
         let is_current = image.source == Source::Current;
         let may_cross = kind != RecordKind::Add && kind != RecordKind::Delete && self.may_cross(record);
         let now = self.standing(record, &image, &record.dn)?;
-        let before =
-            if may_cross { self.standing(record, &image.undone(self.view.schema(), record)?, old_dn)? } else { now };
+        let before = if may_cross { self.standing(record, &image.undone(self.view, record)?, old_dn)? } else { now };
         if now != Standing::InResult {
             // After later changes, `before` is only a guess. A needless deletion does no harm.
             // Two loads can leave the same CSN, so only a fresh one proves that there were none.

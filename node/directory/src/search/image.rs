@@ -98,10 +98,14 @@ impl Image {
     }
 
     /// Takes the change back. After later changes, the result is only an estimate.
-    pub(super) fn undone(&self, schema: &Schema, record: &ChangeRecord) -> Result<Image, OpError> {
+    pub(super) fn undone(&self, view: &ReadView, record: &ChangeRecord) -> Result<Image, OpError> {
+        let (schema, layout) = (view.schema(), view.config.layout());
         let (mut loaded, mut gaps) = (self.loaded.clone(), self.gaps.clone());
         gaps.extend(STAMPS.iter().filter_map(|name| schema.attribute_id(name.as_bytes())));
         for (description, difference) in described(&record.differences, schema) {
+            if loaded.large.iter().any(|(own, size)| *own == description && layout.reads_whole(*size)) {
+                loaded.take_in(&view.store, record.entry_id, |own| *own == description)?;
+            }
             // One change of a large group must not make every follower read all its members.
             if difference.secret || difference.too_large || loaded.large.iter().any(|(own, _)| *own == description) {
                 gaps.push(description.id);

@@ -8,6 +8,7 @@ use super::unique::Unique;
 use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, Mapping, PASSWORD_ATTRIBUTES, Peer, Rule};
 use crate::groups::{GroupRules, GroupSource, Link, Repair};
 use crate::index::Indexes;
+use crate::tree::out_of_line::Layout;
 use crate::tree::records::Records;
 use crate::tree::virtuals::Virtuals;
 use bindery_model::schema::{AttrId, Schema};
@@ -17,6 +18,8 @@ use std::sync::{Arc, OnceLock};
 pub(crate) const RELATIONS_LEVEL: u32 = 2;
 /// The feature level from which apply follows slapd more closely. `docs/upgrade.md` lists how.
 pub const CONFORMANCE_LEVEL: u32 = 3;
+/// The feature level from which small photos are stored out of line too.
+pub(crate) const PHOTOS_LEVEL: u32 = 7;
 /// Secrets that the history leaves out in addition to the password attributes.
 const KEY_ATTRIBUTES: [&str; 4] = ["authPassword", "userPKCS12", "pKCS8PrivateKey", "oathSecret"];
 
@@ -106,6 +109,10 @@ impl Configuration {
             settings,
             indexes,
         }
+    }
+
+    pub(crate) fn layout(&self) -> Layout<'_> {
+        Layout { schema: &self.schema, separates_photos: self.feature_level >= PHOTOS_LEVEL }
     }
 
     /// Returns the rules of `authz.regexp`. A value that this version cannot read maps nobody.

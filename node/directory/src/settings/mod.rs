@@ -15,6 +15,8 @@ mod unique;
 
 pub use choices::{Mechanism, ReadLevel};
 pub use configuration::CONFORMANCE_LEVEL;
+#[cfg(test)]
+pub(crate) use configuration::PHOTOS_LEVEL;
 pub(crate) use configuration::{Configuration, RELATIONS_LEVEL};
 pub use in_force::{InForce, ProxyPolicy, Screen, SearchLimits};
 pub use known::{ACCESS_RULES, AUTHZ_REGEXP, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES};

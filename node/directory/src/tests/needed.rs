@@ -4,6 +4,7 @@ use super::unique::make_unique;
 use super::*;
 use crate::change::needed::STEPS_MAX;
 use crate::command::ChangeKind::{Add, Delete, Replace};
+use crate::settings::PHOTOS_LEVEL;
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -38,16 +39,32 @@ fn three_people() -> Node {
     node
 }
 
+fn three_people_with_large_attributes() -> Node {
+    let (mut node, photo) = (three_people(), "p".repeat(5000));
+    let many: Vec<String> = (0..300).map(|number| number.to_string()).collect();
+    // The first modify after the raise moves this photo.
+    node.modify(PEOPLE[0], &[(Add, "jpegPhoto", &[&photo])]).unwrap();
+    node.raise_to(PHOTOS_LEVEL);
+    node.modify(PEOPLE[1], &[(Add, "jpegPhoto", &[&photo]), (Add, "mail", &strs(&many))]).unwrap();
+    node.modify(PEOPLE[2], &[(Add, "title", &strs(&many)), (Add, "ou", &strs(&many))]).unwrap();
+    node
+}
+
 #[test]
 fn undecoded_values_are_written_back_unchanged() {
     let node = three_people();
     let (view, id) = (node.view(), node.id(PEOPLE[0]).unwrap());
     let mail = view.schema().attribute_id(b"mail").unwrap();
-    let loaded = stored::load_partly(view.store(), id, |own| own == mail).unwrap();
+    let loaded = stored::load_partly(view.store(), id, view.config.layout(), |own| own == mail).unwrap();
     let decoded = loaded.entry.attributes.iter().filter(|own| !own.values.is_empty());
     assert_eq!(decoded.map(|own| own.description.id).collect::<Vec<_>>(), [mail]);
-    let encoded =
-        stored::encode_partly(view.schema(), loaded.parent, &loaded.rdn, (&loaded.entry, &loaded.undecoded), &[]);
+    let encoded = stored::encode_partly(
+        view.config.layout(),
+        loaded.parent,
+        &loaded.rdn,
+        (&loaded.entry, &loaded.undecoded),
+        &[],
+    );
     assert_eq!(Some(encoded.unwrap().bytes), view.store().get_vec(ID2ENTRY, &tables::id_key(id)).unwrap());
 }
 
@@ -59,7 +76,10 @@ fn a_large_inline_attribute_is_always_decoded() {
     node.modify(PEOPLE[1], &[(Add, "uid", &strs(&many))]).unwrap();
     let (view, id) = (node.view(), node.id(PEOPLE[1]).unwrap());
     let uid = view.schema().attribute_id(b"uid").unwrap();
-    assert_eq!(stored::load_partly(view.store(), id, |_| false).unwrap().entry.values_of(uid).count(), 301);
+    assert_eq!(
+        stored::load_partly(view.store(), id, view.config.layout(), |_| false).unwrap().entry.values_of(uid).count(),
+        301
+    );
 }
 
 proptest! {
@@ -72,8 +92,9 @@ proptest! {
              proptest::collection::vec(select(&VALUES[..]), 0..3)),
             1..3)),
         150,
-    )) {
-        let (mut partly, mut wholly) = (three_people(), three_people());
+    ), has_large: bool) {
+        let start = if has_large { three_people_with_large_attributes } else { three_people };
+        let (mut partly, mut wholly) = (start(), start());
         // The second person must be refused the first one's address.
         let enter = [(Replace, "employeeType", vec!["a"])];
         for (dn, steps) in PEOPLE.map(|dn| (dn, enter.to_vec())).into_iter().chain(modifies) {

@@ -2,7 +2,8 @@
 //! tree, and the entry keeps only their count and total size.
 //!
 //! Adding a member to a group of 100,000 therefore adds one record instead of rewriting all
-//! members, and a membership test is a single lookup.
+//! members, and a membership test is a single lookup. Likewise, a login does not read the person's
+//! photo.
 
 use super::records::Records;
 use super::tables::{self, VALUES};
@@ -12,6 +13,7 @@ use bindery_model::entry::{Attribute, AttributeDescription};
 use bindery_model::entry_codec::{OutOfLine, StoredAttribute, element_bytes, put_value, put_value_head};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttributeType, Schema};
+use bindery_model::syntax::Syntax;
 use bindery_store::Cursor;
 
 /// An attribute with more values than this moves out of line.
@@ -32,6 +34,37 @@ pub(crate) const WORKING_COPIES: usize = 8;
 /// These attributes have few values, and are read with every entry or before the client is
 /// authenticated.
 const ALWAYS_IN_LINE: [&str; 3] = ["objectClass", "ref", "userPassword"];
+
+/// Photos, sounds and key files. Few requests read them, and hardly any filter compares them.
+const BINARY: [Syntax; 5] = [Syntax::Jpeg, Syntax::Fax, Syntax::Audio, Syntax::Binary, Syntax::OctetString];
+
+/// What decides which attributes move out of line.
+#[derive(Clone, Copy)]
+pub(crate) struct Layout<'a> {
+    pub(crate) schema: &'a Schema,
+    /// An attribute also moves if its only value is long and [`BINARY`]. Several values would lose
+    /// their order.
+    pub(crate) separates_photos: bool,
+}
+
+impl<'a> Layout<'a> {
+    /// Returns the layout of the first release.
+    pub(crate) fn by_size(schema: &'a Schema) -> Layout<'a> {
+        Layout { schema, separates_photos: false }
+    }
+
+    /// Returns whether an out-of-line attribute of this size is read for any change to it. A photo
+    /// then behaves as it does inline.
+    pub(crate) fn reads_whole(self, size: OutOfLine) -> bool {
+        self.separates_photos && size.count == 1 && size.bytes <= BYTES_MAX as u64
+    }
+
+    fn is_photo<V: AsRef<[u8]>>(self, attribute: &Attribute<V>) -> bool {
+        self.separates_photos
+            && matches!(&attribute.values[..], [only] if only.as_ref().len() > LONG_VALUE_BYTES)
+            && self.schema.attribute_by_id(attribute.description.id).is_some_and(|own| BINARY.contains(&own.syntax))
+    }
+}
 
 /// The description and size of an out-of-line attribute.
 pub(crate) type Large = (AttributeDescription, OutOfLine);
@@ -54,14 +87,18 @@ pub(crate) fn comes_back(size: OutOfLine) -> bool {
 /// Returns whether an inline attribute is so small that [`choose`] would leave it there.
 pub(crate) fn is_small(attribute: &StoredAttribute<'_>) -> bool {
     let bytes = attribute.values_bytes();
-    bytes <= COUNT_MAX || bytes <= BYTES_MAX && attribute.values().nth(COUNT_MAX).is_none()
+    let may_be_photo = || bytes > LONG_VALUE_BYTES && attribute.values().nth(1).is_none();
+    bytes <= COUNT_MAX || bytes <= BYTES_MAX && attribute.values().nth(COUNT_MAX).is_none() && !may_be_photo()
 }
 
 /// Chooses the attributes to store out of line. Attributes of the RDN always stay inline, because
 /// a rename reads them.
-pub(crate) fn choose<V: AsRef<[u8]>>(attributes: &[Attribute<V>], rdn: &str, schema: &Schema) -> Vec<Large> {
+pub(crate) fn choose<V: AsRef<[u8]>>(attributes: &[Attribute<V>], rdn: &str, layout: Layout<'_>) -> Vec<Large> {
+    let schema = layout.schema;
     let exceeds = |attribute: &&Attribute<V>| {
-        attribute.values.len() > COUNT_MAX || size_of(&attribute.values).bytes > BYTES_MAX as u64
+        attribute.values.len() > COUNT_MAX
+            || size_of(&attribute.values).bytes > BYTES_MAX as u64
+            || layout.is_photo(attribute)
     };
     let may_go = |attribute: &&Attribute<V>| {
         let Some(attribute_type) = schema.attribute_by_id(attribute.description.id) else { return false };

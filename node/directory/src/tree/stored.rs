@@ -1,7 +1,7 @@
 //! Loads entries from the store and encodes them for writing. Encoding decides which attributes
 //! move out of line.
 
-use super::out_of_line::{self, Large, WORKING_COPIES};
+use super::out_of_line::{self, Large, Layout, WORKING_COPIES};
 use super::records::Records;
 use super::tables::{self, ID2ENTRY};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
@@ -38,9 +38,10 @@ pub(crate) fn load(records: &impl Records, id: u64) -> Result<Loaded, DirectoryE
 pub(crate) fn load_partly(
     records: &impl Records,
     id: u64,
+    layout: Layout<'_>,
     is_read: impl Fn(AttrId) -> bool,
 ) -> Result<Loaded, DirectoryError> {
-    load_with(records, id, |stored| match stored.has_out_of_line() {
+    load_with(records, id, |stored| match stored.has_out_of_line() && !layout.separates_photos {
         // At low feature levels, a modify checks all values of such an entry.
         true => (stored.to_entry(), Undecoded::default()),
         false => stored.to_entry_partly(|own| !is_read(own.id()) && out_of_line::is_small(own)),
@@ -112,25 +113,25 @@ pub(crate) struct Encoded {
 /// already out of line and stay there. Since this can refuse, a command must call it before its
 /// first write.
 pub(crate) fn encode_entry<V: AsRef<[u8]> + Clone>(
-    schema: &Schema,
+    layout: Layout<'_>,
     parent: u64,
     rdn: &str,
     entry: &Entry<V>,
     kept: &[Large],
 ) -> Result<Encoded, OpError> {
-    encode_partly(schema, parent, rdn, (entry, &Undecoded::default()), kept)
+    encode_partly(layout, parent, rdn, (entry, &Undecoded::default()), kept)
 }
 
 /// Works like [`encode_entry`] for an entry that comes from [`load_partly`].
 pub(crate) fn encode_partly<V: AsRef<[u8]> + Clone>(
-    schema: &Schema,
+    layout: Layout<'_>,
     parent: u64,
     rdn: &str,
     (entry, undecoded): (&Entry<V>, &Undecoded),
     kept: &[Large],
 ) -> Result<Encoded, OpError> {
     let refuse = |error: entry_codec::CodecError| OpError::new(OpErrorKind::AdminLimitExceeded, error.to_string());
-    let chosen = out_of_line::choose(&entry.attributes, rdn, schema);
+    let (schema, chosen) = (layout.schema, out_of_line::choose(&entry.attributes, rdn, layout));
     if chosen.is_empty() {
         let bytes = entry_codec::encode_partly(parent, rdn, (entry, undecoded), kept, schema).map_err(refuse)?;
         return Ok(Encoded { bytes, outward: Vec::new() });

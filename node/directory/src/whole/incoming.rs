@@ -23,6 +23,7 @@ use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
 use crate::tree::naming_context::suffix_rdn_key;
+use crate::tree::out_of_line::Layout;
 use crate::tree::stored;
 use crate::tree::tables::{self, ROOT_ID};
 use bindery_model::dn::NormDn;
@@ -174,7 +175,9 @@ impl Incoming {
         let Incoming { schema, operational, spelled, .. } = self;
         let mut entry = new_entry::checked(Origin::Load, schema, operational, spelled, &name, new_entry::given(add))?;
         entry.arrange(&self.schema);
-        stored::encode_entry(&self.schema, ROOT_ID, &new_entry::stored_rdn(&self.settings, &name), &entry, &[])?;
+        // An entry that fits in this layout fits in every other.
+        let layout = Layout::by_size(&self.schema);
+        stored::encode_entry(layout, ROOT_ID, &new_entry::stored_rdn(&self.settings, &name), &entry, &[])?;
         Ok((name.norm, entry))
     }
 

@@ -177,7 +177,7 @@ fn store(
 ) -> Result<u64, Stop> {
     batch.operational.note(&mut entry, context);
     entry.arrange(&batch.config.schema);
-    let encoded = stored::encode_entry(&batch.config.schema, loaded.parent, &loaded.rdn, &entry, &loaded.large)?;
+    let encoded = stored::encode_entry(batch.config.layout(), loaded.parent, &loaded.rdn, &entry, &loaded.large)?;
 
     batch.change_indexes_large(id, loaded, &entry, &[])?;
     batch.put_entry(id, &encoded, &entry, &[])?;

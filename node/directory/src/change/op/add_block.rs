@@ -180,12 +180,17 @@ impl<'a> Plan<'a> {
         self.writes.push(match target {
             Target::Replace { id, loaded } => {
                 self.replaced += 1;
-                let encoded = stored::encode_entry(schema, loaded.parent, &loaded.rdn, &entry, &[])?;
+                let encoded = stored::encode_entry(batch.config.layout(), loaded.parent, &loaded.rdn, &entry, &[])?;
                 Write { id, parent: loaded.parent, encoded, entry, old: Some(loaded) }
             }
             Target::New { parent, key } => {
-                let encoded =
-                    stored::encode_entry(schema, parent, &stored_rdn(&batch.config.settings, &name), &entry, &[])?;
+                let encoded = stored::encode_entry(
+                    batch.config.layout(),
+                    parent,
+                    &stored_rdn(&batch.config.settings, &name),
+                    &entry,
+                    &[],
+                )?;
                 let id = self.next_id;
                 self.next_id += 1;
                 self.names.insert(key, id);

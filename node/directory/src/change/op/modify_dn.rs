@@ -117,7 +117,7 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, request: ModifyDn) -> 
     batch.require_unique_below(&Judged { id, old, name: &new_name, entry: &entry, large: &[] })?;
     batch.touch(context, &mut entry);
     entry.arrange(&batch.config.schema);
-    let encoded = stored::encode_entry(&batch.config.schema, parent, &rdn.to_string(), &entry, &loaded.large)?;
+    let encoded = stored::encode_entry(batch.config.layout(), parent, &rdn.to_string(), &entry, &loaded.large)?;
 
     let (old_dn, target) = (dit::dn_text(&batch.txn, id)?, Target { parent, key: new_key, encoded, entry });
     write(batch, id, &loaded, &old_key, &target)?;

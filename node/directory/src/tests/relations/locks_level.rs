@@ -12,9 +12,7 @@ use bindery_model::filter::Filter;
 fn below_and_at<T>(test: impl Fn(&mut Node) -> T) -> [T; 2] {
     [LOCKS_LEVEL - 1, LOCKS_LEVEL].map(|last| {
         let mut node = two_people();
-        for level in 3..=last {
-            node.run(Command::new(&ADMIN, Operation::FeatureRaise(FeatureRaise { level }))).unwrap();
-        }
+        node.raise_to(last);
         node.set("access.rules", "access to * by users write");
         let result = test(&mut node);
         assert_batching_is_irrelevant(&node);

@@ -8,6 +8,7 @@ mod history;
 mod ids;
 mod large_groups;
 mod locks_level;
+mod photos;
 mod references;
 mod rights;
 
@@ -77,7 +78,13 @@ impl Node {
     }
 
     pub fn raise(&mut self) {
-        self.run(Command::new(&ADMIN, Operation::FeatureRaise(FeatureRaise { level: 2 }))).unwrap();
+        self.raise_to(2);
+    }
+
+    pub fn raise_to(&mut self, last: u32) {
+        for level in self.view().feature_level() + 1..=last {
+            self.run(Command::new(&ADMIN, Operation::FeatureRaise(FeatureRaise { level }))).unwrap();
+        }
     }
 
     /// Takes one step of the leader's background work. Returns false if there is none.
@@ -122,7 +129,7 @@ impl Node {
 
     /// Returns the RDNs of the matching entries.
     fn matching(&self, identity: &Identity, filter: &str) -> Vec<String> {
-        Ask { filter, identity: identity.clone(), ..Ask::default() }.names(self)
+        Ask { filter, attributes: &["1.1"], identity: identity.clone(), ..Ask::default() }.names(self)
     }
 }
 

@@ -261,7 +261,8 @@ impl Checker {
             let parent_bytes = name.sorted_key(context, key).map_err(unfit)?;
             NameRecord { ordinal, line: SKELETON_LINE, parent_bytes, dn: dn.as_bytes() }.write(value);
             let loaded = stored::load_whole(&view.store, id)?;
-            let encoded = stored::encode_entry(schema, 0, &loaded.rdn, &loaded.entry, &[]).map_err(unfit)?;
+            let encoded =
+                stored::encode_entry(view.config.layout(), 0, &loaded.rdn, &loaded.entry, &[]).map_err(unfit)?;
             let owned =
                 |own: Attribute| Attribute::new(own.description, own.values.into_iter().map(Cow::Owned).collect());
             let entry = Entry { attributes: loaded.entry.attributes.into_iter().map(owned).collect() };
@@ -339,7 +340,8 @@ impl Rules {
             .map(|group| (group[0].description, group.iter().map(|line| Cow::Borrowed(&*line.value)).collect()));
         let mut entry = new_entry::checked(Origin::Load, schema, &self.operational, spelled, name, given)?;
         self.operational.complete(&mut entry, &self.context, &self.maker, ordinal as usize);
-        let encoded = stored::encode_entry(schema, 0, &new_entry::stored_rdn(settings, name), &entry, &[])?;
+        let encoded =
+            stored::encode_entry(self.view.config.layout(), 0, &new_entry::stored_rdn(settings, name), &entry, &[])?;
         Ok(Ready { ordinal, name: &name.norm, parent_bytes, entry, encoded })
     }
 }
