@@ -26,10 +26,12 @@ proptest! {
     fn records_come_back_sorted_and_equal_keys_in_the_order_given(
         records in prop::collection::vec(
             (prop::collection::vec(0u8..3, 0..18), prop_oneof![0usize..5, 0usize..50, 10_000usize..90_000]), 0..300),
+        ascending in prop_oneof![Just(1), 2usize..100],
     ) {
         let dir = tempfile::tempdir().unwrap();
-        let records: Vec<(Vec<u8>, Vec<u8>)> =
+        let mut records: Vec<(Vec<u8>, Vec<u8>)> =
             records.into_iter().enumerate().map(|(at, (key, length))| (key, vec![at as u8; length])).collect();
+        records.chunks_mut(ascending).for_each(|some| some.sort_by(|a, b| a.0.cmp(&b.0)));
         let mut model = records.clone();
         model.sort_by(|a, b| a.0.cmp(&b.0));
         // Sort once in memory and once with the minimum budget of 256 KiB, which has a fan-in of
@@ -37,6 +39,18 @@ proptest! {
         prop_assert_eq!(&sorted(dir.path(), 64 << 20, &records), &model);
         prop_assert_eq!(&sorted(dir.path(), 0, &records), &model);
         prop_assert_eq!(OsFiles.list(dir.path()).unwrap().len(), 0, "runs are removed");
+    }
+}
+
+#[test]
+fn sorted_input_is_never_merged() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut sorter = Sorter::new(Arc::new(OsFiles), dir.path().join("run"), 0);
+    (0..200u8).for_each(|number| sorter.push(&[number], &[number; 20_000]).unwrap());
+    let mut sorted = sorter.finish().unwrap();
+    assert_eq!(OsFiles.list(dir.path()).unwrap(), [dir.path().join("run.0")]);
+    for number in 0..200 {
+        assert_eq!(sorted.next().unwrap(), Some((&[number][..], &[number; 20_000][..])));
     }
 }
 

@@ -10,6 +10,7 @@ use bindery_model::entry_codec;
 use bindery_model::entry_codec::{StoredEntry, Undecoded};
 use bindery_model::schema::{AttrId, Schema};
 use bindery_store::Loan;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// An entry that has been read from the store.
@@ -105,8 +106,8 @@ impl Loaded {
 /// An entry ready to be written.
 pub(crate) struct Encoded {
     pub(crate) bytes: Vec<u8>,
-    /// The attributes that move out of line.
-    outward: Vec<AttributeDescription>,
+    /// The attributes that move out of line. Their order spares a bulk load from sorting.
+    outward: BTreeSet<AttributeDescription>,
 }
 
 /// Encodes an entry, or refuses it if it is too large. `kept` lists the attributes that are
@@ -134,7 +135,7 @@ pub(crate) fn encode_partly<V: AsRef<[u8]> + Clone>(
     let (schema, chosen) = (layout.schema, out_of_line::choose(&entry.attributes, rdn, layout));
     if chosen.is_empty() {
         let bytes = entry_codec::encode_partly(parent, rdn, (entry, undecoded), kept, schema).map_err(refuse)?;
-        return Ok(Encoded { bytes, outward: Vec::new() });
+        return Ok(Encoded { bytes, outward: BTreeSet::new() });
     }
     let goes = |attribute: &&Attribute<V>| !chosen.iter().any(|(description, _)| *description == attribute.description);
     let rest = Entry { attributes: entry.attributes.iter().filter(goes).cloned().collect() };

@@ -114,6 +114,12 @@ impl RunWriter {
         Ok(RunWriter { background: None, file, block_bytes, block: Block::with_capacity(block_bytes) })
     }
 
+    /// Continues `run` after its last record.
+    pub fn resume(Run { file, block_bytes, bytes }: Run) -> RunWriter {
+        let block = Block { offset: bytes, ..Block::with_capacity(block_bytes) };
+        RunWriter { background: None, file, block_bytes, block }
+    }
+
     /// Appends a record. The caller is responsible for the order.
     pub fn push(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         let bytes = RECORD_HEADER_BYTES + key.len() + value.len();

@@ -34,6 +34,8 @@ pub struct Sorter {
     /// the list.
     runs: Vec<(u32, Run)>,
     next_run: u32,
+    /// The greatest key of the latest spill.
+    last_key: Vec<u8>,
 }
 
 impl Sorter {
@@ -41,7 +43,16 @@ impl Sorter {
     /// start with `prefix`. Dropping the sorter or its [`Sorted`] removes the files.
     pub fn new(files: Arc<dyn FileSystem>, prefix: PathBuf, budget_bytes: usize) -> Sorter {
         let budget_bytes = budget_bytes.clamp(MIN_BUDGET_BYTES, MAX_BUFFERED_BYTES);
-        Sorter { files, prefix, budget_bytes, data: Vec::new(), items: Vec::new(), runs: Vec::new(), next_run: 0 }
+        Sorter {
+            files,
+            prefix,
+            budget_bytes,
+            data: Vec::new(),
+            items: Vec::new(),
+            runs: Vec::new(),
+            next_run: 0,
+            last_key: Vec::new(),
+        }
     }
 
     /// Adds a record with a key of up to 65,535 bytes and a value of up to 1 GiB.
@@ -88,7 +99,14 @@ impl Sorter {
 
     fn spill(&mut self) -> Result<(), StoreError> {
         self.sort_buffered();
-        let mut writer = self.writer()?;
+        let key = |item: &Item| item.record(&self.data, &item.unpack()).0.to_vec();
+        let [first, last] = [self.items.first(), self.items.last()].map(|item| item.map(key).unwrap_or_default());
+        // Input that is already sorted makes a single run, and so is written only once.
+        let continues = std::mem::replace(&mut self.last_key, last) <= first;
+        let mut writer = match self.runs.pop_if(|(merges, _)| continues && *merges == 0) {
+            Some((_, run)) => RunWriter::resume(run),
+            None => self.writer()?,
+        };
         for batch in self.items.chunks(LOOKUP_BATCH) {
             // The records are scattered in memory. Looking up several overlaps their cache misses.
             let mut buffers = [Unpacked::default(); LOOKUP_BATCH];

@@ -169,7 +169,7 @@ impl Checker {
             }
         }
         // The posting sorters get the largest share, because postings with distinct keys outweigh
-        // all other data. Out-of-line values are rare.
+        // all other data. Out-of-line values need little, because they arrive in order.
         let share = sort_space.budget_bytes / 16;
         let postings_shares = if view.config.unique.is_empty() { 7 } else { 6 };
         let sorter = |name: &str, bytes: usize| Sorter::new(sort_space.files.clone(), sort_space.path(name), bytes);
