@@ -6,10 +6,12 @@ import json
 import subprocess
 import sys
 import time
+from base64 import b64encode
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
+from random import Random
 from typing import Any
 
 from servers import ENVIRONMENT, Broken, Slapd, execute, free_ports
@@ -64,6 +66,15 @@ class People:
                 out.write(f"\ndn: cn={name},{SUFFIX}\nobjectClass: groupOfNames\ncn: {name}\n")
                 out.writelines(f"member: {member}\n" for member in members)
         self.slapd_lines = ["moduleload memberof", "index member,memberOf eq", "overlay memberof"]
+
+    def add_photos(self, size_bytes: int) -> None:
+        """Gives each person a photo, which cannot be compressed."""
+        people, source = self.ldif.read_text().splitlines(keepends=True), Random(1)
+        with self.ldif.open("w") as out:
+            for line in people:
+                out.write(line)
+                if line.startswith("uid: "):
+                    out.write(f"jpegPhoto:: {b64encode(source.randbytes(size_bytes)).decode()}\n")
 
     def serve(self, port: int, *command: str | Path) -> subprocess.Popen[bytes]:
         """Runs `command`, and waits until the administrator can bind."""
