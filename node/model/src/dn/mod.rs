@@ -13,7 +13,7 @@ mod tests;
 
 pub(crate) use key::put_varint;
 pub use key::{NormDn, NormRdn};
-pub(crate) use plain::{plain_rdns, simple_leaf};
+pub(crate) use plain::{leaf_tail, plain_rdns};
 
 use crate::error::DnError;
 

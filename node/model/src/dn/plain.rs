@@ -16,29 +16,39 @@ pub(crate) fn plain_rdns(text: &[u8]) -> impl DoubleEndedIterator<Item = Option<
 fn plain_rdn(text: &[u8]) -> Option<(&str, &[u8])> {
     let (name, rest) = text.split_at(text.iter().position(|byte| !byte.is_ascii_alphabetic())?);
     let value = rest.strip_prefix(b"=")?;
-    // Without `=`, no value is a DN. A caller that falls back to the parser would otherwise double
-    // its work at each level of nesting.
-    let is_special = |byte: &u8| matches!(byte, ..b' ' | b'"' | b'#' | b'+' | b';' | b'<' | b'=' | b'>' | b'\\');
-    if name.is_empty() || matches!(value, [] | [b' ', ..] | [.., b' ']) || value.iter().any(is_special) {
+    if name.is_empty() || matches!(value, [] | [b' ', ..] | [.., b' ']) || value.iter().any(|byte| is_special(*byte)) {
         return None;
     }
     Some((std::str::from_utf8(name).ok()?, value))
 }
 
-/// The bytes that need neither an escape in a DN nor a mapping in a key.
-static IS_SIMPLE: [bool; 256] = {
-    let (mut table, mut byte) = ([false; 256], 0_u8);
+/// Includes `=`, so that no plain value is a DN. A caller that falls back to the parser would
+/// otherwise double its work at each level of nesting.
+const fn is_special(byte: u8) -> bool {
+    matches!(byte, ..b' ' | b'"' | b'#' | b'+' | b';' | b'<' | b'=' | b'>' | b'\\')
+}
+
+/// The bytes that stand for themselves in a value, unless they are outer spaces.
+static IS_LITERAL: [bool; 256] = {
+    let (mut table, mut byte) = ([true; 256], 0_u8);
     while byte < 0x80 {
-        table[byte as usize] = byte.is_ascii_alphanumeric() || matches!(byte, b' ' | b'-' | b'.' | b'@' | b'_');
+        table[byte as usize] = byte != b',' && !is_special(byte);
         byte += 1;
     }
     table
 };
 
-/// Returns the type and the value of the first RDN, if both are ASCII words and a comma follows.
-pub(crate) fn simple_leaf(text: &[u8]) -> Option<(&[u8], &[u8])> {
+/// Returns the type of the first RDN, and the part of its value after the last escape. Returns
+/// `None` unless the RDN has one plain string and a comma follows. Does not validate the DN.
+pub(crate) fn leaf_tail(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let (name, rest) = text.split_at(text.iter().position(|byte| !byte.is_ascii_alphabetic())?);
-    let rest = rest.strip_prefix(b"=")?;
-    let (value, rest) = rest.split_at(rest.iter().position(|byte| !IS_SIMPLE[usize::from(*byte)])?);
-    rest.starts_with(b",").then_some((name, value))
+    let mut rest = rest.strip_prefix(b"=")?;
+    loop {
+        rest = match rest.split_at(rest.iter().position(|byte| !IS_LITERAL[usize::from(*byte)])?) {
+            (tail, [b',', ..]) => return Some((name, tail)),
+            (_, [b'\\', digit, _, rest @ ..]) if digit.is_ascii_hexdigit() => rest,
+            (_, [b'\\', _, rest @ ..]) => rest,
+            _ => return None,
+        };
+    }
 }

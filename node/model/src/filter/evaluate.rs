@@ -5,6 +5,7 @@ use crate::dn::Dn;
 use crate::entry::Entry;
 use crate::entry_codec::StoredEntry;
 use crate::matching::{MatchingRule, substrings_match};
+use crate::prep::SPARE_BYTES;
 use crate::schema::{AttrId, Schema};
 use std::cell::Cell;
 
@@ -236,6 +237,7 @@ fn plain_substring_form(rule: MatchingRule, value: &[u8], form: &mut Vec<u8>) ->
         return false;
     }
     // RFC 4518 2.6.1: add a space at each end and double the inner spaces.
+    form.reserve(value.len() + SPARE_BYTES);
     form.push(b' ');
     for &byte in value {
         form.push(if fold { byte.to_ascii_lowercase() } else { byte });

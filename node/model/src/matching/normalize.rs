@@ -3,7 +3,7 @@
 //! Values and DNs are mutually recursive: a DN contains values, and a value can be a DN.
 
 use super::MatchingRule;
-use crate::dn::{Dn, NormDn, NormRdn, Rdn, plain_rdns, put_varint, simple_leaf};
+use crate::dn::{Dn, NormDn, NormRdn, Rdn, leaf_tail, plain_rdns, put_varint};
 use crate::error::{DnError, InvalidValue};
 use crate::oid::{is_descr, is_numeric_oid};
 use crate::prep::{self, Fold};
@@ -141,16 +141,12 @@ impl Rdn {
     }
 }
 
-/// Returns whether the first RDN of `dn` has a last word with which none of `keys` ends. In a word
-/// of ASCII, the usual rules change nothing but the case, so this need not normalise it.
+/// Returns whether the first RDN of `dn` has a last word with which none of `keys` ends.
 fn ends_differently(dn: &[u8], keys: &[impl AsRef<[u8]>], schema: &Schema) -> bool {
     use MatchingRule as R;
-    let Some((name, value)) = simple_leaf(dn) else { return false };
-    let differs = |key: &[u8]| {
-        let word = value.iter().rev().take_while(|byte| **byte != b' ');
-        // A zero follows the value in the key.
-        word.zip(key.iter().rev().skip(1)).any(|(own, other)| !own.eq_ignore_ascii_case(other))
-    };
+    let Some((name, tail)) = leaf_tail(dn) else { return false };
+    // A zero follows the value in the key.
+    let differs = |key: &[u8]| key.split_last().is_some_and(|(_, key)| !prep::may_end_alike(tail, key));
     keys.iter().all(|key| differs(key.as_ref()))
         && matches!(
             schema.attribute(name).and_then(|attribute| attribute.equality),

@@ -318,6 +318,16 @@ proptest! {
             }
         }
     }
+
+    #[test]
+    fn a_dn_with_escapes_and_other_scripts_has_its_own_key(
+        text in r#"(cn|labeledURI|telephoneNumber)=(\\[, +\\"]|\\2[Cc0]|\\C3\\A9|\\CC\\81|[aC2 '(-]|[ÉßЙςİ王\u{301}\u{ad}ﬁ]){1,6}(\+sn=a)?,dc=b"#,
+    ) {
+        static SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::shipped);
+        if let Ok(name) = Dn::parse(&text).and_then(|dn| dn.normalize(&SCHEMA)) {
+            prop_assert!(MatchingRule::DistinguishedNameMatch.has_key(text.as_bytes(), &name.key(), &SCHEMA, &mut vec![]));
+        }
+    }
 }
 
 proptest! {

@@ -7,19 +7,18 @@
 //! * Code points that section 2.4 prohibits (private use, U+FFFD) are compared as they are,
 //!   instead of making the filter Undefined.
 
+mod letters;
+mod unicode;
+
 use unicode_normalization::char::is_combining_mark;
-use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfkc_quick};
 
 use crate::error::InvalidValue;
+pub(crate) use letters::may_end_alike;
+pub use unicode::Fold;
+use unicode::transcode;
 
-/// Case sensitivity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fold {
-    /// Case is folded (section 2.2).
-    Ignore,
-    /// Case is significant.
-    Exact,
-}
+/// Room for the spaces that the substring form adds to most values.
+pub(crate) const SPARE_BYTES: usize = 8;
 
 /// The role of a string in a substring match, which decides how spaces are handled (section
 /// 2.6.1).
@@ -35,8 +34,6 @@ pub enum Part {
     Final,
 }
 
-const NOT_UTF8: InvalidValue = InvalidValue::new("string", "it is not UTF-8");
-
 /// Appends the form used for equality and ordering: mapped, folded, normalised and trimmed, with
 /// each inner run of spaces collapsed to one. A blank value becomes a single space.
 ///
@@ -50,8 +47,12 @@ pub fn prepare_into(value: &[u8], fold: Fold, out: &mut Vec<u8>) -> Result<(), I
         }
         return Ok(());
     }
-    let text = transcode(value, fold)?;
     let start = out.len();
+    if letters::append(value, fold, " ", out).is_some() {
+        return Ok(());
+    }
+    out.truncate(start);
+    let text = transcode(value, fold)?;
     for word in Words(&text) {
         if out.len() > start {
             out.push(b' ');
@@ -77,12 +78,13 @@ fn is_plain(value: &[u8]) -> bool {
 
 /// Appends the form used for substring matching, with spaces handled exactly as in section 2.6.1.
 pub fn prepare_part_into(part: &[u8], fold: Fold, role: Part, out: &mut Vec<u8>) -> Result<(), InvalidValue> {
-    if is_plain(part) {
-        out.reserve(part.len() + 2);
-        if matches!(role, Part::Value | Part::Initial) {
-            out.push(b' ');
-        }
-        let start = out.len();
+    let start = out.len();
+    out.reserve(part.len() + SPARE_BYTES);
+    if matches!(role, Part::Value | Part::Initial) {
+        out.push(b' ');
+    }
+    let is_plain = is_plain(part);
+    if is_plain {
         for (at, word) in part.split(|byte| *byte == b' ').enumerate() {
             if at > 0 {
                 out.extend_from_slice(b"  ");
@@ -92,11 +94,14 @@ pub fn prepare_part_into(part: &[u8], fold: Fold, role: Part, out: &mut Vec<u8>)
         if fold == Fold::Ignore {
             out[start..].make_ascii_lowercase();
         }
+    }
+    if is_plain || letters::append(part, fold, "  ", out).is_some() {
         if matches!(role, Part::Value | Part::Final) {
             out.push(b' ');
         }
         return Ok(());
     }
+    out.truncate(start);
     let text = transcode(part, fold)?;
     let mut words = Words(&text);
     let Some(first) = words.next() else {
@@ -146,77 +151,6 @@ pub fn prepare_telephone_into(value: &[u8], out: &mut Vec<u8>) -> Result<(), Inv
         }
     }
     Ok(())
-}
-
-/// Transcodes, maps and normalises a value (sections 2.1 to 2.3).
-fn transcode(value: &[u8], fold: Fold) -> Result<String, InvalidValue> {
-    let text = std::str::from_utf8(value).map_err(|_| NOT_UTF8)?;
-    if text.is_ascii() {
-        let mapped = text.chars().filter_map(map);
-        return Ok(match fold {
-            Fold::Exact => mapped.collect(),
-            Fold::Ignore => mapped.map(|character| character.to_ascii_lowercase()).collect(),
-        });
-    }
-    let normal = compose(text.chars().filter_map(map).collect());
-    Ok(match fold {
-        Fold::Exact => normal,
-        // Normalise both before and after folding, as table B.2 of RFC 3454 does. NFKC can produce
-        // capitals (U+210B is a script H), and folding can decompose a character.
-        Fold::Ignore => {
-            let mut folded = String::with_capacity(normal.len());
-            for character in normal.chars() {
-                fold_into(character, &mut folded);
-            }
-            compose(folded)
-        }
-    })
-}
-
-/// Converts text to NFKC. Most text is already normalised, and checking for that is cheaper.
-fn compose(text: String) -> String {
-    match is_nfkc_quick(text.chars()) {
-        IsNormalized::Yes => text,
-        IsNormalized::No | IsNormalized::Maybe => text.nfkc().collect(),
-    }
-}
-
-/// Drops control and format characters, and maps separators to spaces (section 2.2).
-fn map(character: char) -> Option<char> {
-    match character {
-        ' '..='~' => Some(character),
-        '\t'..='\r' | '\u{85}' => Some(' '),
-        '\u{a0}'
-        | '\u{1680}'
-        | '\u{2000}'..='\u{200a}'
-        | '\u{2028}'
-        | '\u{2029}'
-        | '\u{202f}'
-        | '\u{205f}'
-        | '\u{3000}' => Some(' '),
-        '\0'..='\u{8}' | '\u{e}'..='\u{1f}' | '\u{7f}'..='\u{9f}' => None,
-        '\u{ad}' | '\u{34f}' | '\u{6dd}' | '\u{70f}' | '\u{1806}' | '\u{180b}'..='\u{180e}' => None,
-        '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2063}' | '\u{206a}'..='\u{206f}' => None,
-        '\u{fe00}'..='\u{fe0f}' | '\u{feff}' | '\u{fff9}'..='\u{fffc}' => None,
-        '\u{1d173}'..='\u{1d17a}' | '\u{e0001}' | '\u{e0020}'..='\u{e007f}' => None,
-        _ => Some(character),
-    }
-}
-
-/// Applies full case folding. Converting to lower, upper and again lower case folds every
-/// character except the dotless i, which folds to itself.
-fn fold_into(character: char, out: &mut String) {
-    if character.is_ascii() {
-        out.push(character.to_ascii_lowercase());
-    } else if character == 'ı' {
-        out.push(character);
-    } else {
-        for lower in character.to_lowercase() {
-            for upper in lower.to_uppercase() {
-                out.extend(upper.to_lowercase());
-            }
-        }
-    }
 }
 
 /// Returns whether `at` holds a space that no combining mark follows (section 2.6.1).
@@ -324,6 +258,38 @@ mod tests {
                 let once = prepared(&text, fold);
                 assert_eq!(prepared(&once, fold), once, "{character:?} U+{:04X}", u32::from(character));
             }
+        }
+    }
+
+    /// Keys are stored, and replicas must agree on them, so the table of letters may change none.
+    fn assert_letters_agree(text: &str) {
+        // A soft hyphen is no letter, and vanishes.
+        let slow = format!("\u{ad}{text}");
+        for fold in [Fold::Ignore, Fold::Exact] {
+            let key = prepared(&slow, fold);
+            assert_eq!(prepared(text, fold), key, "{text:?}");
+            assert!(may_end_alike(text.as_bytes(), key.as_bytes()), "{text:?}");
+        }
+        assert_eq!(part(text, Part::Value), part(&slow, Part::Value), "{text:?}");
+    }
+
+    #[test]
+    fn the_table_agrees_for_every_character() {
+        for own in '\0'..='\u{100ff}' {
+            // These neighbours compose with some characters, or change places with them.
+            for before in ["", "A", "A ", "\u{e9}", "\u{1100}", "\u{ac00}", "\u{e01}\u{e48}", "a\u{301}"] {
+                assert_letters_agree(&format!("{before}{own}"));
+            }
+            assert_letters_agree(&format!("{own}\u{94d}{own} {own}"));
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(20_000))]
+
+        #[test]
+        fn the_table_agrees_for_words(text in "([A-Ca-c ]|[\u{c0}-\u{17f}]|[\u{300}-\u{6ff}]|[\u{900}-\u{fff}]|[\u{1e00}-\u{1fff}]){0,6}") {
+            assert_letters_agree(&text);
         }
     }
 
