@@ -13,7 +13,7 @@ mod tests;
 
 pub(crate) use key::put_varint;
 pub use key::{NormDn, NormRdn};
-pub(crate) use plain::{leaf_tail, plain_rdns};
+pub(crate) use plain::{is_within_limits, leaf_tail, plain_rdns, split_literal, split_type};
 
 use crate::error::DnError;
 

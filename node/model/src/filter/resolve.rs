@@ -214,6 +214,7 @@ impl AttributeTest {
     }
 
     /// Returns whether the test selects this attribute, by both type and options.
+    #[inline]
     pub fn looks_at(&self, attribute: &StoredAttribute<'_>) -> bool {
         self.has_id(attribute.id()) && self.has_options(attribute.options())
     }

@@ -1,6 +1,6 @@
 //! Rewrites the spelling of a DN without changing which entry it names.
 
-use crate::dn::{Ava, Dn, Rdn};
+use crate::dn::{Ava, Dn, Rdn, is_within_limits, split_literal, split_type};
 use crate::schema::Schema;
 
 /// How a DN spells special characters. RFC 4514 allows both ways.
@@ -21,14 +21,7 @@ impl Dn {
         if is_plain(text, &[], escape, schema) {
             return None;
         }
-        let mut dn = Dn::parse(text).ok()?.with_primary_names(schema);
-        let spelled = match escape {
-            Escape::Character => dn.to_string(),
-            Escape::Hex => {
-                dn.rdns.iter_mut().for_each(|rdn| rdn.avas.sort_by(|a, b| a.attribute.cmp(&b.attribute)));
-                format!("{dn:#}")
-            }
-        };
+        let spelled = transcribed(text, escape, schema).or_else(|| reprinted(text, escape, schema))?;
         (spelled.as_bytes() != text).then_some(spelled)
     }
 
@@ -130,22 +123,84 @@ fn is_plain(mut text: &[u8], known: &[u8], escape: Escape, schema: &Schema) -> b
     }
 }
 
+/// Returns `None` if `text` is not a DN.
+fn reprinted(text: &[u8], escape: Escape, schema: &Schema) -> Option<String> {
+    let mut dn = Dn::parse(text).ok()?.with_primary_names(schema);
+    Some(match escape {
+        Escape::Character => dn.to_string(),
+        Escape::Hex => {
+            dn.rdns.iter_mut().for_each(|rdn| rdn.avas.sort_by(|a, b| a.attribute.cmp(&b.attribute)));
+            format!("{dn:#}")
+        }
+    })
+}
+
+/// Works like [`reprinted`] in one pass, for the DNs that other directories export: with types in
+/// capitals, spaces between RDNs and commas in values. Returns `None` if `text` needs the parser.
+fn transcribed(mut text: &[u8], escape: Escape, schema: &Schema) -> Option<String> {
+    if !is_within_limits(text) {
+        return None;
+    }
+    let mut out = Vec::with_capacity(text.len());
+    loop {
+        let (name, rest) = split_type(text)?;
+        if matches!(rest, [] | [b' ' | b',', ..]) {
+            return None;
+        }
+        out.extend_from_slice(schema.attribute(name)?.name().as_bytes());
+        out.push(b'=');
+        text = rest;
+        text = loop {
+            let (literal, rest) = split_literal(text);
+            out.extend_from_slice(literal);
+            text = match rest {
+                [b'\\', b',', rest @ ..] | [b'\\', b'2', b'C' | b'c', rest @ ..] => rest,
+                _ if literal.ends_with(b" ") => return None,
+                [b',', b' ', rest @ ..] | [b',', rest @ ..] => break rest,
+                [] => return String::from_utf8(out).ok(),
+                _ => return None,
+            };
+            out.extend_from_slice(if escape == Escape::Hex { br"\2C" } else { br"\," });
+        };
+        out.push(b',');
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    static SCHEMA: std::sync::LazyLock<Schema> = std::sync::LazyLock::new(Schema::shipped);
+
     proptest::proptest! {
+        #[test]
+        fn one_pass_spells_a_dn_as_the_parser_does(texts in proptest::collection::vec(
+            r#"(cn|CN|commonName|x)=(a|é| a|\\,|\\2[Cc0]|2C|[ #=<+;"\\\x7f\t]){0,3}((,|,|, | ,|,  )(o|O|DC|)=(x|x\\, y|)){0,2}"#,
+            40,
+        )) {
+            for (text, escape) in texts.iter().zip([Escape::Character, Escape::Hex].into_iter().cycle()) {
+                if let Some(spelled) = transcribed(text.as_bytes(), escape, &SCHEMA) {
+                    assert_eq!(Some(spelled), reprinted(text.as_bytes(), escape, &SCHEMA), "{text}");
+                }
+            }
+        }
+
         #[test]
         fn earlier_dns_do_not_change_which_are_unusual(
             texts in proptest::collection::vec(r"(cn|cn|CN)=(a|a|a |a\\|)((,|,|, |;)(o|o|O)=(x|x|#x)){0,3}", 0..50),
         ) {
-            static SCHEMA: std::sync::LazyLock<Schema> = std::sync::LazyLock::new(Schema::shipped);
             let texts = texts.iter().map(String::as_bytes);
             for escape in [Escape::Character, Escape::Hex] {
                 let alone = texts.clone().filter(|text| !is_plain(text, &[], escape, &SCHEMA));
                 assert!(Dn::unusual(texts.clone(), escape, &SCHEMA).eq(alone));
             }
         }
+    }
+
+    #[test]
+    fn exported_dns_need_only_one_pass() {
+        let spelled = transcribed(br"CN=Sales\2C West, OU=Teams,DC=example", Escape::Character, &SCHEMA);
+        assert_eq!(spelled.as_deref(), Some(r"cn=Sales\, West,ou=Teams,dc=example"));
     }
 
     #[test]
