@@ -7,6 +7,7 @@ use crate::error::{DirectoryError, Stop};
 use crate::index::definition::Index;
 use crate::index::keys;
 use crate::index::types::IndexTypes;
+use crate::settings::PHOTOS_LEVEL;
 use crate::tree::description::attribute_type;
 use crate::tree::out_of_line::{self, Large};
 use crate::tree::records::Records;
@@ -207,7 +208,7 @@ impl Batch {
         let has_index = |(own, _): &Large| {
             keys::maintained(&self.config.indexes).any(|(index, _)| is_indexed(index, own, &self.config.schema))
         };
-        if old.large.is_empty() || self.config.layout().separates_photos && !old.large.iter().any(has_index) {
+        if old.large.is_empty() || self.state.feature_level >= PHOTOS_LEVEL && !old.large.iter().any(has_index) {
             self.change_indexes(id, Some(&old.entry), Some(new));
             return Ok(());
         }

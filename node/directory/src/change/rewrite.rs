@@ -10,13 +10,14 @@ use crate::access::{Rights, Table};
 use crate::command::PROTOCOL_LEVEL;
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::history::Cause;
+use crate::settings::PHOTOS_LEVEL;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::{name, out_of_line};
 use bindery_model::SchemaViolation;
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry::{Attribute, AttributeDescription, Entry};
 use bindery_model::modify::{Leniency, ModOp, Modification, apply_leniently};
-use bindery_model::schema::{AttrId, ObjectClassId, Schema};
+use bindery_model::schema::{AttrId, AttributeType, ObjectClassId, Schema};
 
 /// A modification that has been computed but not written.
 pub(super) struct Rewrite {
@@ -108,7 +109,8 @@ pub(crate) fn stored_leaf_rdn(rdn: &str) -> Result<Option<Rdn>, OpError> {
 
 /// Checks `new` against the schema and returns its structural class. Skips the values of unchanged
 /// attributes, because a schema change never invalidates stored values.
-fn check_against(schema: &Schema, old: &Entry, new: &Entry) -> Result<ObjectClassId, SchemaViolation> {
+fn check_against(batch: &Batch, old: &Entry, new: &Entry) -> Result<ObjectClassId, SchemaViolation> {
+    let schema = &*batch.config.schema;
     let structural = schema.check_structure(new)?;
     for (at, attribute) in new.attributes.iter().enumerate() {
         // Most attributes keep their position.
@@ -130,9 +132,23 @@ fn check_against(schema: &Schema, old: &Entry, new: &Entry) -> Result<ObjectClas
         let Some(attribute_type) = schema.attribute_by_id(attribute.description.id) else {
             return Err(SchemaViolation::UnknownAttribute(attribute.description.id.0));
         };
-        schema.check_values(attribute_type, attribute)?;
+        let is_extended = |old| gains_one_valid_dn(schema, attribute_type, old, attribute);
+        if batch.state.feature_level < PHOTOS_LEVEL || !old.get(&attribute.description).is_some_and(is_extended) {
+            schema.check_values(attribute_type, attribute)?;
+        }
     }
     Ok(structural)
+}
+
+/// Recognises a new member of a group without normalising the others.
+fn gains_one_valid_dn(schema: &Schema, kind: &AttributeType, old: &Attribute, new: &Attribute) -> bool {
+    let (Some(rule), Some([added])) = (kind.equality, new.values.strip_prefix(&old.values[..])) else { return false };
+    let mut scratch = Vec::new();
+    let is_new = |key: Vec<u8>| !old.values.iter().any(|value| rule.has_key(value, &key, schema, &mut scratch));
+    kind.syntax.is_dn_valued()
+        && !kind.single_value
+        && kind.syntax.validate(added).is_ok()
+        && rule.normalize(added, schema).is_ok_and(is_new)
 }
 
 /// Checks the modified `entry` against the schema, together with the pending out-of-line
@@ -146,12 +162,12 @@ fn structural_class(
 ) -> Result<ObjectClassId, Stop> {
     let schema = &*batch.config.schema;
     let structural = if loaded.large.is_empty() {
-        check_against(schema, &loaded.entry, entry)
+        check_against(batch, &loaded.entry, entry)
     } else if batch.state.feature_level >= PROTOCOL_LEVEL {
         // Both entries get the same stand-in, so its value is not checked.
         let stand_in = |_: &AttributeDescription| Ok(vec![Vec::new()]);
         let old = modify_large::represented(&loaded.entry, &loaded.large, &[], stand_in)?;
-        check_against(schema, &old, &modify_large::represented(entry, &loaded.large, changes, stand_in)?)
+        check_against(batch, &old, &modify_large::represented(entry, &loaded.large, changes, stand_in)?)
     } else {
         let first = |own: &AttributeDescription| out_of_line::read(&batch.txn, &out_of_line::prefix(id, own), 1);
         let whole = modify_large::represented(entry, &loaded.large, changes, first)?;

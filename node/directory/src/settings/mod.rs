@@ -15,9 +15,7 @@ mod unique;
 
 pub use choices::{Mechanism, ReadLevel};
 pub use configuration::CONFORMANCE_LEVEL;
-#[cfg(test)]
-pub(crate) use configuration::PHOTOS_LEVEL;
-pub(crate) use configuration::{Configuration, RELATIONS_LEVEL};
+pub(crate) use configuration::{Configuration, PHOTOS_LEVEL, RELATIONS_LEVEL};
 pub use in_force::{InForce, ProxyPolicy, Screen, SearchLimits};
 pub use known::{ACCESS_RULES, AUTHZ_REGEXP, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES};
 pub(crate) use known::{ATTRIBUTE_OPTIONS, ID_MAGIC, ID_RANGES, REFERENCE_PLACEHOLDER, UNIQUE};

@@ -127,3 +127,17 @@ fn trimming_the_history_reads_no_photo() {
     assert!(bytes_read_by(&mut node, trim) < 250_000);
     assert!((500_000..=1 << 20).contains(&node.view().history().unwrap().bytes));
 }
+
+#[test]
+fn a_further_dn_gets_the_same_answer_as_below_the_level() {
+    let [below, at] = [PHOTOS_LEVEL - 1, PHOTOS_LEVEL].map(|level| {
+        let mut node = at_level(level);
+        node.add_group(GROUP, &[ANN]);
+        node.modify(GROUP, &[(Add, "pwdPolicySubentry", &[ANN])]).unwrap();
+        let members = [BOB, "UID=Ann,dc=example,dc=com", "no DN", "unknown=a"].map(|dn| ("member", dn));
+        let added = members.into_iter().chain([("pwdPolicySubentry", BOB)]);
+        added.map(|(name, dn)| node.modify(GROUP, &[(Add, name, &[dn])]).err()).collect::<Vec<_>>()
+    });
+    assert_eq!(below, at);
+    assert_eq!(at.iter().map(Option::is_some).collect::<Vec<_>>(), [false, true, true, true, true]);
+}
