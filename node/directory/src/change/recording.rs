@@ -5,9 +5,9 @@ use super::context::Context;
 use super::modify_large::LargeChange;
 use crate::error::DirectoryError;
 use crate::history::{Cause, ChangeRecord, Difference, RecordKind};
-use crate::settings::Configuration;
-use crate::tree::dit;
+use crate::settings::{Configuration, PHOTOS_LEVEL};
 use crate::tree::stored::Loaded;
+use crate::tree::{dit, out_of_line};
 use bindery_model::entry::{AttributeDescription, Entry};
 use std::collections::BTreeSet;
 
@@ -118,7 +118,12 @@ impl Batch {
         let mut has_children = false;
         if kind == RecordKind::Rename {
             found.compare(&none, after, |_| false);
-            for (description, _) in old.iter().flat_map(|old| &old.large) {
+            for (description, size) in old.iter().flat_map(|old| &old.large) {
+                if self.state.feature_level >= PHOTOS_LEVEL && size.bytes <= found.bytes_left as u64 {
+                    let values = out_of_line::read(&self.txn, &out_of_line::prefix(id, description), usize::MAX)?;
+                    found.push(description, &[], &values);
+                    continue;
+                }
                 let attribute = description.to_text(&config.schema).unwrap_or_default();
                 found.list.push(Difference { attribute, too_large: true, ..Difference::default() });
             }

@@ -81,8 +81,8 @@ pub struct ChangeRecord {
     /// out `entryCSN`, `modifiersName` and `modifyTimestamp`.
     #[prost(message, repeated, tag = "11")]
     pub differences: Vec<Difference>,
-    /// The in-line attributes after a rename. A sync client needs them to repeat the rename of an
-    /// entry that has since been deleted.
+    /// The attributes after a rename. A sync client needs them to repeat the rename of an entry
+    /// that has since been deleted. Below feature level 7, out-of-line ones count as too large.
     #[prost(message, repeated, tag = "12")]
     pub content: Vec<Difference>,
     /// A rename has moved other entries too.

@@ -18,8 +18,8 @@ use std::sync::{Arc, OnceLock};
 pub(crate) const RELATIONS_LEVEL: u32 = 2;
 /// The feature level from which apply follows slapd more closely. `docs/upgrade.md` lists how.
 pub const CONFORMANCE_LEVEL: u32 = 3;
-/// The feature level from which small photos are stored out of line too. Apply also skips some work
-/// there, which should change no result.
+/// The feature level from which small photos are stored out of line too. Apply also skips some
+/// needless work, and records all values of a renamed entry.
 pub(crate) const PHOTOS_LEVEL: u32 = 7;
 /// Secrets that the history leaves out in addition to the password attributes.
 const KEY_ATTRIBUTES: [&str; 4] = ["authPassword", "userPKCS12", "pKCS8PrivateKey", "oathSecret"];

@@ -82,6 +82,23 @@ fn followed(node: &Node, before: Position) -> Vec<String> {
 }
 
 #[test]
+fn a_rename_keeps_its_values_after_the_entry_is_deleted() {
+    let [below, at] = [PHOTOS_LEVEL - 1, PHOTOS_LEVEL].map(|level| {
+        let (mut node, many) = (at_level(level), Vec::from_iter((0..300).map(|number| number.to_string())));
+        set_photo(&mut node, "a", 5000);
+        node.modify(ANN, &[(Add, "title", &strs(&many)), (Add, "audio", &[&"a".repeat(2 << 20)])]).unwrap();
+        let before = head(&node);
+        node.rename(ANN, "uid=anna", true, None).unwrap();
+        node.delete(&format!("uid=anna,{TOP}")).unwrap();
+        let content = changes(&node.view(), before).remove(0).1.content;
+        let count = |name| content.iter().find(|own| own.attribute == name).unwrap().added.len();
+        (followed(&node, before).remove(0), ["jpegPhoto", "title", "audio"].map(count))
+    });
+    assert!(below.0 == at.0 && at.0.contains("Present"), "{}", at.0);
+    assert_eq!([below.1, at.1], [[1, 0, 0], [1, 300, 0]]);
+}
+
+#[test]
 fn a_presence_filter_reads_no_photo() {
     let mut node = at_level(PHOTOS_LEVEL);
     node.add_group(GROUP, &[ANN]);
