@@ -136,10 +136,10 @@ pub fn substrings_match<P: AsRef<[u8]>>(value: &[u8], initial: Option<&[u8]>, an
 const QUADRATIC_LIMIT: usize = 1 << 16;
 
 fn find(text: &[u8], part: &[u8]) -> Option<usize> {
-    let Some((&first, more)) = part.split_first() else { return Some(0) };
-    let last_start = text.len().checked_sub(part.len())?;
+    let Some((&first, &last)) = part.first().zip(part.last()) else { return Some(0) };
     if text.len().saturating_mul(part.len()) > QUADRATIC_LIMIT {
         return memchr::memmem::find(text, part);
     }
-    (0..=last_start).find(|&at| text[at] == first && &text[at + 1..at + part.len()] == more)
+    // The letters of most scripts share their first byte.
+    text.windows(part.len()).position(|own| (own[0] == first) & (own[part.len() - 1] == last) && own == part)
 }
