@@ -9,7 +9,7 @@ use super::covered::Item;
 use super::dependence::Dependence;
 use super::identity::Identity;
 use super::learned::{Key, Learned, Part};
-use super::name::TestedName;
+use super::name::{TestedName, write_matched_text};
 use super::rights::Rights;
 use super::rule::Who;
 use super::table::{EVERYTHING, Plain, Table};
@@ -24,6 +24,22 @@ use bindery_model::schema::AttrId;
 use std::cell::{Cell, OnceCell};
 use std::ops::Deref;
 use std::rc::Rc;
+
+/// A thread keeps no larger buffer for the text of a DN.
+const KEPT_TEXT_BYTES: usize = 1024;
+
+thread_local! {
+    static TEXT: Cell<String> = const { Cell::new(String::new()) };
+}
+
+/// What is known about the rules whose DN patterns match an entry.
+enum Place {
+    Unknown,
+    /// They are those of this zone.
+    In(Zone),
+    /// Regular expressions add some, since they match this [`TestedName::text`].
+    Matched(Zone, String),
+}
 
 /// Computes one client's rights on entries.
 pub(crate) struct Asker<'a, R> {
@@ -95,21 +111,24 @@ impl<'a, R: Records> Asker<'a, R> {
 
     /// Returns the client's rights on an entry.
     pub(crate) fn on(&self, subject: &Subject<'_>) -> Result<Granted<'a>, DirectoryError> {
-        self.on_subject_in(subject, self.only_zone())
+        self.on_subject_in(subject, self.only_place())
     }
 
     /// Returns the client's rights on entry `id`, which must exist.
     pub(crate) fn on_id(&self, id: u64) -> Result<Granted<'a>, DirectoryError> {
-        self.on_id_in(id, self.only_zone())
+        self.on_id_in(id, self.only_place())
     }
 
     /// Works like [`Self::on_id`], but reads the entry only if the rules for `name` may need it.
     pub(crate) fn on_named(&self, id: u64, name: &NormDn) -> Result<Granted<'a>, DirectoryError> {
-        self.on_id_in(id, if self.has_zones() { Some(self.rules.targets.zone(name)) } else { self.only_zone() })
+        if !self.has_zones() {
+            return self.on_id(id);
+        }
+        self.on_id_in(id, self.place(self.rules.targets.zone(name), name.rdns()))
     }
 
-    /// Works like [`Self::on`], but parses the entry's DN only for regular expressions, or if
-    /// `parent` or `rdn` returns `None`.
+    /// Works like [`Self::on`], but rarely parses the entry's DN, unless `parent` or `rdn` returns
+    /// `None`.
     pub(crate) fn on_child<'n>(
         &self,
         subject: &Subject<'_>,
@@ -119,17 +138,42 @@ impl<'a, R: Records> Asker<'a, R> {
         if !self.has_zones() {
             return self.on(subject);
         }
-        self.on_subject_in(subject, parent()?.and_then(|parent| self.rules.targets.zone_below(parent, rdn)))
+        let targets = &self.rules.targets;
+        let place = parent()?.and_then(|parent| {
+            if !targets.has_patterns() {
+                return targets.zone_below(parent, rdn).map(Place::In);
+            }
+            let rdn = rdn()?;
+            Some(self.place(targets.zone_below(parent, || Some(rdn))?, [rdn].into_iter().chain(parent.rdns())))
+        });
+        self.on_subject_in(subject, place.unwrap_or(Place::Unknown))
+    }
+
+    /// Returns the place of the entry of `zone` whose DN has these `rdns`.
+    fn place<'n>(&self, zone: Zone, rdns: impl IntoIterator<Item = &'n NormRdn>) -> Place {
+        if !self.rules.targets.has_patterns() {
+            return Place::In(zone);
+        }
+        let mut text = TEXT.take();
+        let place = match write_matched_text(rdns, self.client.lookup.schema, &mut text) {
+            false => Place::Unknown,
+            true if self.rules.targets.any_pattern_matches(&text) => Place::Matched(zone, text.clone()),
+            true => Place::In(zone),
+        };
+        if text.capacity() <= KEPT_TEXT_BYTES {
+            TEXT.set(text);
+        }
+        place
     }
 
     /// Returns whether the client's rights on an entry depend on its zone.
     fn has_zones(&self) -> bool {
-        self.rules.by_name && self.rules.targets.zones() > 0 && *self.identity() != Identity::Admin
+        self.rules.by_name && *self.identity() != Identity::Admin
     }
 
-    /// Returns the zone of all entries, if no rule selects any by DN.
-    fn only_zone(&self) -> Option<Zone> {
-        (!self.rules.by_name).then_some(Zone::ELSEWHERE)
+    /// Returns the place of all entries, which is known if no rule selects any by DN.
+    fn only_place(&self) -> Place {
+        if self.rules.by_name { Place::Unknown } else { Place::In(Zone::ELSEWHERE) }
     }
 
     fn part(&self, id: Option<u64>, zone: Zone) -> Part {
@@ -138,8 +182,9 @@ impl<'a, R: Records> Asker<'a, R> {
 
     /// Returns the rights on entry `id`, if they are known without a look at the entry.
     #[inline]
-    fn known(&self, id: Option<u64>, zone: Option<Zone>) -> Option<Granted<'a>> {
-        self.fixed(id, self.rules.plain()).or_else(|| self.known_in(id, zone?))
+    fn known(&self, id: Option<u64>, place: &Place) -> Option<Granted<'a>> {
+        self.fixed(id, self.rules.plain())
+            .or_else(|| if let Place::In(zone) = place { self.known_in(id, *zone) } else { None })
     }
 
     fn known_in(&self, id: Option<u64>, zone: Zone) -> Option<Granted<'a>> {
@@ -148,24 +193,31 @@ impl<'a, R: Records> Asker<'a, R> {
     }
 
     #[inline]
-    fn on_id_in(&self, id: u64, zone: Option<Zone>) -> Result<Granted<'a>, DirectoryError> {
-        match self.known(Some(id), zone) {
+    fn on_id_in(&self, id: u64, place: Place) -> Result<Granted<'a>, DirectoryError> {
+        match self.known(Some(id), &place) {
             Some(table) => Ok(table),
-            None => self.client.with_stored(id, |subject| self.evaluate(subject, zone)),
+            None => self.client.with_stored(id, |subject| self.evaluate(subject, place)),
         }
     }
 
     #[inline]
-    fn on_subject_in(&self, subject: &Subject<'_>, zone: Option<Zone>) -> Result<Granted<'a>, DirectoryError> {
-        self.known(subject.id, zone).map_or_else(|| self.evaluate(subject, zone), Ok)
+    fn on_subject_in(&self, subject: &Subject<'_>, place: Place) -> Result<Granted<'a>, DirectoryError> {
+        self.known(subject.id, &place).map_or_else(|| self.evaluate(subject, place), Ok)
     }
 
-    /// Computes the rights on an entry. Keeps them for its `zone`, if that is known and no rule
-    /// has looked at the entry.
-    fn evaluate(&self, subject: &Subject<'_>, zone: Option<Zone>) -> Result<Granted<'a>, DirectoryError> {
-        let Some(zone) = zone else { return Ok(Granted::Made(self.made(self.verdicts(subject)?))) };
+    /// Computes the rights on an entry. Keeps them for its zone, if that is its `place` and no
+    /// rule has looked at the entry.
+    fn evaluate(&self, subject: &Subject<'_>, place: Place) -> Result<Granted<'a>, DirectoryError> {
+        let zone = match place {
+            Place::In(zone) => zone,
+            Place::Unknown => return Ok(Granted::Made(self.made(self.verdicts(subject)?))),
+            Place::Matched(zone, text) => {
+                let numbers = self.rules.targets.matching_in(zone, &text).into_iter();
+                return Ok(Granted::Made(self.made(self.verdicts_of(numbers, subject, &text)?.0)));
+            }
+        };
         let numbers = self.rules.targets.rules_in(zone).into_iter();
-        let (verdicts, has_looked) = self.verdicts_of(numbers, subject, &TestedName::default())?;
+        let (verdicts, has_looked) = self.verdicts_of(numbers, subject, "")?;
         let table = self.made(verdicts);
         if !has_looked {
             self.learned().set_table_of(self.part(subject.id, zone), &table);
@@ -196,7 +248,7 @@ impl<'a, R: Records> Asker<'a, R> {
         let name = if self.rules.by_name { self.tested(&(subject.dn)()?) } else { TestedName::default() };
         let numbers = self.rules.targets.matching(&name).into_iter();
         let numbers = numbers.filter(|number| self.rules.by_name || self.rules.rules[*number].name.is_none());
-        Ok(self.verdicts_of(numbers, subject, &name)?.0)
+        Ok(self.verdicts_of(numbers, subject, &name.text)?.0)
     }
 
     /// Evaluates the rules with these `numbers`, whose DN patterns match the entry. Also returns
@@ -205,7 +257,7 @@ impl<'a, R: Records> Asker<'a, R> {
         &self,
         numbers: impl Iterator<Item = usize>,
         subject: &Subject<'_>,
-        name: &TestedName,
+        text: &str,
     ) -> Result<(Vec<Verdict>, bool), DirectoryError> {
         let (schema, has_looked) = (self.client.lookup.schema, Cell::new(false));
         let looks = |test: &WhoTest| match test {
@@ -223,10 +275,10 @@ impl<'a, R: Records> Asker<'a, R> {
                         continue;
                     }
                 }
-                let entry = Matched { subject, name, pattern: rule.name.as_ref() };
+                let entry = Matched::new(subject, text, rule.name.as_ref());
                 let verdict = rule.verdict(number, |test| {
                     has_looked.set(has_looked.get() || looks(&self.rules.who[test]));
-                    self.holds(test, Some(entry))
+                    self.holds(test, Some(&entry))
                 })?;
                 verdicts.push(verdict);
                 if rule.ends_with(&verdict) {
@@ -242,7 +294,7 @@ impl<'a, R: Records> Asker<'a, R> {
     }
 
     /// Evaluates the condition with this number. See [`Client::meets`].
-    fn holds(&self, number: usize, entry: Option<Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
+    fn holds(&self, number: usize, entry: Option<&Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
         let test = &self.rules.who[number];
         if test.is_of_entry() || matches!(test, WhoTest::Anonymous | WhoTest::Users) {
             return self.client.meets(test, entry);

@@ -4,7 +4,6 @@ use super::condition::{WhoTest, lists_urls};
 use super::identity::Identity;
 use super::name::{NameTest, TestedName, expanded, is_below, normal_name, normal_text};
 use super::peer::Peer;
-use super::rule::Style;
 use super::set::{Scene, Set};
 use crate::error::DirectoryError;
 use crate::groups::{GroupCache, GroupRules, GroupSource, Groups, Member, Repair, WithGroups};
@@ -16,7 +15,11 @@ use bindery_model::dn::{Dn, NormDn};
 use bindery_model::filter::{Assertion, AttributeTest, EntryValues, Filter, ResolvedFilter, Tri};
 use bindery_model::schema::{AttrId, Schema};
 use regex::Captures;
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
+use std::collections::VecDeque;
+
+/// The expanded groups that a request remembers. Neighbouring entries mostly yield the same few.
+const MADE_GROUPS_MAX: usize = 16;
 
 /// The version of the directory in which DNs and groups are looked up.
 pub(crate) struct Lookup<'a, R> {
@@ -34,20 +37,22 @@ pub(crate) struct Lookup<'a, R> {
 pub(crate) type Subject<'s> = Member<'s>;
 
 /// An entry, and the pattern of the rule that has matched it.
-#[derive(Clone, Copy)]
 pub(super) struct Matched<'s> {
-    pub(super) subject: &'s Subject<'s>,
-    /// May be empty, unless the pattern is a regular expression.
-    pub(super) name: &'s TestedName,
-    pub(super) pattern: Option<&'s NameTest>,
+    subject: &'s Subject<'s>,
+    /// See [`TestedName::text`].
+    text: &'s str,
+    pattern: Option<&'s NameTest>,
+    captures: OnceCell<Option<Captures<'s>>>,
 }
 
 impl<'s> Matched<'s> {
-    fn captures(&self) -> Option<Captures<'s>> {
-        match self.pattern {
-            Some(NameTest::Regex(regex)) => regex.captures(&self.name.text),
-            _ => None,
-        }
+    pub(super) fn new(subject: &'s Subject<'s>, text: &'s str, pattern: Option<&'s NameTest>) -> Matched<'s> {
+        Matched { subject, text, pattern, captures: OnceCell::new() }
+    }
+
+    fn captures(&self) -> Option<&Captures<'s>> {
+        let Some(NameTest::Regex(regex)) = self.pattern else { return None };
+        self.captures.get_or_init(|| regex.captures(self.text)).as_ref()
     }
 }
 
@@ -59,12 +64,21 @@ pub(super) struct Client<'a, R> {
     /// Computed on first use, since simple rules do not need it.
     name: OnceCell<TestedName>,
     group_cache: GroupCache,
+    /// Whether the client is in a group, by its DN, class and attribute. The newest comes first.
+    made_groups: RefCell<VecDeque<([String; 3], bool)>>,
 }
 
 impl<'a, R: Records> Client<'a, R> {
     /// `by_text` tells whether regular expressions will match the client's DN.
     pub(super) fn new(identity: &'a Identity, lookup: Lookup<'a, R>, by_text: bool) -> Client<'a, R> {
-        Client { identity, lookup, by_text, name: OnceCell::new(), group_cache: GroupCache::default() }
+        Client {
+            identity,
+            lookup,
+            by_text,
+            name: OnceCell::new(),
+            group_cache: GroupCache::default(),
+            made_groups: RefCell::default(),
+        }
     }
 
     /// Returns `None` for a client without a DN.
@@ -102,7 +116,7 @@ impl<'a, R: Records> Client<'a, R> {
 
     /// Evaluates a condition, or returns `None` if that is too costly. Without an entry, the
     /// conditions that depend on one are false.
-    pub(super) fn meets(&self, test: &WhoTest, entry: Option<Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
+    pub(super) fn meets(&self, test: &WhoTest, entry: Option<&Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
         let schema = self.lookup.schema;
         Ok(Some(match (test, self.identity.dn(), entry) {
             (WhoTest::Anonymous, ..) => *self.identity == Identity::Anonymous,
@@ -127,22 +141,35 @@ impl<'a, R: Records> Client<'a, R> {
             }
             (WhoTest::Made(pattern), _, Some(entry)) => {
                 entry.captures().zip(self.name()).is_some_and(|(captures, name)| {
-                    let quote = if pattern.style == Style::Regex { regex::escape } else { str::to_owned };
-                    let made = expanded(&pattern.text, &captures, quote);
+                    let made = expanded(&pattern.text, captures, str::to_owned);
                     NameTest::new(pattern.style, &made, schema).is_ok_and(|test| test.matches(name))
                 })
             }
-            (WhoTest::MadeGroup { class, attribute, dn: group }, Some(dn), Some(entry)) => {
-                let group = entry.captures().map(|captures| expanded(group, &captures, str::to_owned));
-                match group.and_then(|group| Dn::parse(group).and_then(|dn| dn.normalize(schema)).ok()) {
-                    Some(group) => self.is_member(&group, class, attribute, dn)?,
-                    None => false,
-                }
+            (WhoTest::MadeRegex(template), _, Some(entry)) => {
+                entry.captures().zip(self.name()).is_some_and(|(captures, name)| template.matches(captures, &name.text))
             }
+            (WhoTest::MadeGroup { class, attribute, dn: group }, Some(dn), Some(entry)) => match entry.captures() {
+                Some(captures) => {
+                    self.is_in_made_group([&expanded(group, captures, str::to_owned), class, attribute], dn)?
+                }
+                None => false,
+            },
         }))
     }
 
-    fn really_meets(&self, test: &WhoTest, entry: Option<Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
+    fn is_in_made_group(&self, key @ [group, class, attribute]: [&str; 3], dn: &str) -> Result<bool, DirectoryError> {
+        if let Some((_, known)) = self.made_groups.borrow().iter().find(|(own, _)| *own == key) {
+            return Ok(*known);
+        }
+        let Some(group) = NormDn::parse(group, self.lookup.schema) else { return Ok(false) };
+        let is_member = self.is_member(&group, class, attribute, dn)?;
+        let mut recent = self.made_groups.borrow_mut();
+        recent.truncate(MADE_GROUPS_MAX - 1);
+        recent.push_front((key.map(str::to_owned), is_member));
+        Ok(is_member)
+    }
+
+    fn really_meets(&self, test: &WhoTest, entry: Option<&Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
         let Some(dn) = self.lookup.peer.and_then(|peer| peer.proxy.clone()) else { return self.meets(test, entry) };
         let real = Identity::External { dn, is_user: true };
         Client::new(&real, Lookup { groups: None, ..self.lookup }, self.by_text).meets(test, entry)
@@ -161,7 +188,7 @@ impl<'a, R: Records> Client<'a, R> {
         &self,
         set: &Set,
         expand: bool,
-        entry: Option<Matched<'_>>,
+        entry: Option<&Matched<'_>>,
     ) -> Result<Option<bool>, DirectoryError> {
         let Lookup { records, schema, contexts, .. } = self.lookup;
         let this = entry.map(|entry| (entry.subject.dn)()).transpose()?;
@@ -186,7 +213,7 @@ impl<'a, R: Records> Client<'a, R> {
         };
         let captures = entry.filter(|_| expand).and_then(|entry| entry.captures());
         let (this, user) = (this.as_deref(), self.identity.dn());
-        set.holds(&Scene { schema, this, user, captures: captures.as_ref(), read: &read })
+        set.holds(&Scene { schema, this, user, captures, read: &read })
     }
 
     fn is_member(&self, group: &NormDn, class: &str, attribute: &str, dn: &str) -> Result<bool, DirectoryError> {

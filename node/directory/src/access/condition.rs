@@ -2,8 +2,9 @@
 
 use super::name::NameTest;
 use super::peer::PeerTest;
-use super::rule::{Pattern, Who};
+use super::rule::{Pattern, Style, Who};
 use super::set::Set;
+use super::template::Template;
 use crate::groups::Link;
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::schema::Schema;
@@ -27,6 +28,7 @@ pub(super) enum WhoTest {
     Attribute(String),
     /// The client's DN matches the pattern, expanded with the captures from the rule's target.
     Made(Pattern),
+    MadeRegex(Template),
     MadeGroup {
         class: String,
         attribute: String,
@@ -85,6 +87,7 @@ impl WhoTest {
             Who::Peer(condition) => WhoTest::Peer(PeerTest::new(condition)?),
             Who::Real(inner) => WhoTest::Real(Box::new(WhoTest::new(inner, has_matched, schema)?)),
             Who::Set { text, expand } => WhoTest::Set { set: Set::parse(text, schema)?, expand: *expand },
+            Who::Dn(Pattern { style: Style::Regex, text, expand: true }) => WhoTest::MadeRegex(Template::new(text)),
             Who::Dn(pattern) if pattern.expand => WhoTest::Made(pattern.clone()),
             Who::Dn(pattern) => WhoTest::Name(NameTest::new(pattern.style, &pattern.text, schema)?),
             Who::DnAttribute(name) => {

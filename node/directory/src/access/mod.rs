@@ -3,7 +3,7 @@
 //! * `rights` and `rule` define the syntax tree, and `parse` builds it. `preset` has the built-in
 //!   rules.
 //! * `compiled` resolves the rules against a schema. It uses `name`, `covered` and `value` for the
-//!   part after `to`, and `condition`, `peer` and `set` for the part after `by`.
+//!   part after `to`, and `condition`, `peer`, `set` and `template` for the part after `by`.
 //! * `asker` evaluates them for the `identity` of a request. `targets` finds the rules that match
 //!   an entry, `client` tests their conditions, and `table` holds the result. `shared` keeps the
 //!   results that hold for many clients, and `learned` those for one.
@@ -36,6 +36,7 @@ mod set;
 mod shared;
 mod table;
 mod targets;
+mod template;
 #[cfg(test)]
 mod tests;
 mod value;

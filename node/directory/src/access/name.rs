@@ -1,7 +1,7 @@
 //! Matches DNs against the patterns of access rules.
 
 use super::rule::Style;
-use bindery_model::dn::{Ava, Dn, NormDn};
+use bindery_model::dn::{Ava, Dn, NormDn, NormRdn};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttributeType, Schema};
 use regex::{Captures, Regex, RegexBuilder};
@@ -38,6 +38,25 @@ pub(super) struct TestedName {
 /// since `cn=x\,uid\=ada,dc=y` could otherwise pass for `uid=ada,dc=y`.
 fn matched_text(dn: &Dn) -> String {
     escaped_text(dn, |ava| String::from_utf8_lossy(ava.value()).into_owned())
+}
+
+/// Replaces `text` with [`TestedName::text`] for the DN with these `rdns`. Returns false if that
+/// takes more than their normal form.
+pub(super) fn write_matched_text<'r>(
+    rdns: impl IntoIterator<Item = &'r NormRdn>,
+    schema: &Schema,
+    text: &mut String,
+) -> bool {
+    text.clear();
+    for rdn in rdns {
+        let Some((name, value)) = rdn.uniform(schema) else { return false };
+        text.push_str(name);
+        text.push('=');
+        push_escaped(value, text);
+        text.push(',');
+    }
+    text.pop();
+    true
 }
 
 /// Returns the text of a DN that sets and identity mappings compare, which is slapd's normal form.
@@ -83,23 +102,27 @@ fn escaped_text(dn: &Dn, value_of: impl Fn(&Ava) -> String) -> String {
         for (at, ava) in rdn.avas().iter().enumerate() {
             out.push_str(if at > 0 { "+" } else { "" });
             out.extend([ava.attribute(), "="]);
-            let value = value_of(ava);
-            let last = value.chars().count().saturating_sub(1);
-            for (at, letter) in value.chars().enumerate() {
-                let is_escaped = match letter {
-                    ',' | '+' | '"' | '\\' | '<' | '>' | ';' | '=' => true,
-                    '#' => at == 0,
-                    ' ' => at == 0 || at == last,
-                    _ => letter.is_ascii_control(),
-                };
-                match is_escaped {
-                    true => out.push_str(&format!("\\{:02X}", u32::from(letter))),
-                    false => out.push(letter),
-                }
-            }
+            push_escaped(&value_of(ava), &mut out);
         }
     }
     out
+}
+
+fn push_escaped(value: &str, out: &mut String) {
+    let mut written = 0;
+    for (at, byte) in value.bytes().enumerate() {
+        let is_escaped = match byte {
+            b',' | b'+' | b'"' | b'\\' | b'<' | b'>' | b';' | b'=' => true,
+            b'#' => at == 0,
+            b' ' => at == 0 || at + 1 == value.len(),
+            _ => byte.is_ascii_control(),
+        };
+        if is_escaped {
+            out.extend([&value[written..at], &format!("\\{byte:02X}")]);
+            written = at + 1;
+        }
+    }
+    out.push_str(&value[written..]);
 }
 
 impl NameTest {
@@ -134,9 +157,12 @@ impl TestedName {
     /// Prepares a DN, `by_text` if regular expressions will match it. An invalid DN is treated as
     /// the empty DN.
     pub(super) fn new(name: &str, by_text: bool, schema: &Schema) -> TestedName {
-        let Ok(dn) = Dn::parse(name) else { return TestedName::default() };
-        let text = if by_text { matched_text(&dn.uniform(schema)) } else { String::new() };
-        TestedName { norm: dn.normalize(schema).unwrap_or_default(), text }
+        let (norm, mut text) =
+            (NormDn::parse(name, schema), String::with_capacity(if by_text { name.len() + 1 } else { 0 }));
+        if by_text && !norm.as_ref().is_some_and(|norm| write_matched_text(norm.rdns(), schema, &mut text)) {
+            text = Dn::parse(name).map(|dn| matched_text(&dn.uniform(schema))).unwrap_or_default();
+        }
+        TestedName { norm: norm.unwrap_or_default(), text }
     }
 }
 
@@ -148,6 +174,11 @@ pub(super) fn is_below(name: &NormDn, ancestor: &NormDn, levels: usize) -> bool 
 /// Replaces `$1`, `${1}` and so on in `text` with the captured groups. `quote` protects them from
 /// the syntax of `text`.
 pub(super) fn expanded(text: &str, captures: &Captures<'_>, quote: fn(&str) -> String) -> String {
+    substituted(text, |group, out| out.push_str(&quote(captures.get(group).map_or("", |found| found.as_str()))))
+}
+
+/// Replaces `$1`, `${1}` and so on in `text` with what `append` writes for their numbers.
+pub(super) fn substituted(text: &str, mut append: impl FnMut(usize, &mut String)) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('$') {
@@ -161,10 +192,41 @@ pub(super) fn expanded(text: &str, captures: &Captures<'_>, quote: fn(&str) -> S
             rest = after;
             continue;
         };
-        let found = captures.get(group).map_or("", |found| found.as_str());
-        out.push_str(&quote(found));
+        append(group, &mut out);
         rest = after;
     }
     out.push_str(rest);
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use std::sync::LazyLock;
+
+    static SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::shipped);
+
+    const RDN: &str = concat!(
+        r"(sn=x\+)?(CN|commonName|2\.5\.4\.3|dc|labeledURI|telephoneNumber|uidNumber|x121Address|none)=",
+        r"([1aBÄß -]|\\[,+# =]|\\00|x{130}){1,3}"
+    );
+
+    #[test]
+    fn separators_and_outer_spaces_are_escaped() {
+        let dn = Dn::parse(r"cn=\#ä\,#\=\00 b\ ,o=\ ö").unwrap();
+        assert_eq!(matched_text(&dn), r"cn=\23ä\2C#\3D\00 b\20,o=\20ö");
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(2000))]
+        #[test]
+        fn the_shortcuts_agree_with_the_parsed_dn(rdns in vec(RDN, 0..3)) {
+            let text = rdns.join(",");
+            let expected = Dn::parse(&text).map(|dn| matched_text(&dn.uniform(&SCHEMA))).unwrap_or_default();
+            prop_assert_eq!(TestedName::new(&text, true, &SCHEMA).text, expected);
+            prop_assert_eq!(NormDn::parse(&text, &SCHEMA), Dn::parse(&text).and_then(|dn| dn.normalize(&SCHEMA)).ok());
+        }
+    }
 }

@@ -99,10 +99,20 @@ impl Targets {
         &mut self.nodes[at]
     }
 
-    /// Returns the number of zones. It is zero if a rule has a regular expression, which could
-    /// tell any two entries apart.
     pub(super) fn zones(&self) -> usize {
-        if self.patterns.is_empty() { self.nodes.len() * Zone::PER_NODE } else { 0 }
+        self.nodes.len() * Zone::PER_NODE
+    }
+
+    pub(super) fn has_patterns(&self) -> bool {
+        !self.patterns.is_empty()
+    }
+
+    /// Returns whether any regular expression matches this [`TestedName::text`].
+    pub(super) fn any_pattern_matches(&self, text: &str) -> bool {
+        match &self.together {
+            Some(set) => set.is_match(text),
+            None => self.patterns.iter().any(|(_, own)| own.is_match(text)),
+        }
     }
 
     pub(super) fn zone(&self, name: &NormDn) -> Zone {
@@ -147,11 +157,16 @@ impl Targets {
 
     /// Returns the rules that match `name`, in their order.
     pub(super) fn matching(&self, name: &TestedName) -> Vec<usize> {
-        let mut rules = self.rules_in(self.zone(&name.norm));
+        self.matching_in(self.zone(&name.norm), &name.text)
+    }
+
+    /// Works like [`Self::matching`] for the entry of `zone` that has this [`TestedName::text`].
+    pub(super) fn matching_in(&self, zone: Zone, text: &str) -> Vec<usize> {
+        let mut rules = self.rules_in(zone);
         match &self.together {
-            Some(set) => rules.extend(set.matches(&name.text).iter().map(|at| self.patterns[at].0)),
+            Some(set) => rules.extend(set.matches(text).iter().map(|at| self.patterns[at].0)),
             None => {
-                rules.extend(self.patterns.iter().filter(|(_, own)| own.is_match(&name.text)).map(|(rule, _)| rule));
+                rules.extend(self.patterns.iter().filter(|(_, own)| own.is_match(text)).map(|(rule, _)| rule));
             }
         }
         rules.sort_unstable();

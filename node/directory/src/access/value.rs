@@ -2,7 +2,7 @@
 
 use super::name::{NameTest, TestedName, normal_text, regex};
 use super::rule::{Style, ValuePattern};
-use bindery_model::dn::{Dn, NormDn};
+use bindery_model::dn::NormDn;
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, Schema};
 use regex::Regex;
@@ -61,5 +61,5 @@ impl ValueTest {
 /// Returns the entry that a value of `member`, `uniqueMember` or the like refers to.
 pub(super) fn named(value: &[u8], schema: &Schema) -> Option<NormDn> {
     let (dn, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
-    Dn::parse(dn).and_then(|dn| dn.normalize(schema)).ok()
+    NormDn::parse(dn, schema)
 }

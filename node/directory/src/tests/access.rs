@@ -1,6 +1,7 @@
 //! Tests that searches, compares and writes enforce the access rules. See "Operation requirements"
 //! in OpenLDAP's `slapd.access(5)`.
 
+use super::search::Ask;
 use super::{ADMIN, Node, kind};
 use crate::access::{Identity, Rights};
 use crate::change::op::configure;
@@ -22,7 +23,7 @@ fn dn(name: &str) -> String {
     format!("cn={name},{PEOPLE}")
 }
 
-fn set_rules(node: &mut Node, text: &str) -> Result<(), OpError> {
+pub(super) fn set_rules(node: &mut Node, text: &str) -> Result<(), OpError> {
     let change =
         Operation::SetSetting(SetSetting { name: crate::settings::ACCESS_RULES.into(), value: Some(text.into()) });
     for command in configure::prepare_all(&node.view(), &ADMIN, vec![change])?.0 {
@@ -399,4 +400,28 @@ fn a_rename_needs_the_right_to_delete_the_old_rdn() {
     assert_eq!(rename_as(&mut node, &ann, &name, "cn=T", None).unwrap_err().kind, OpErrorKind::InsufficientAccess);
     rename_as(&mut node, &ADMIN, &name, "cn=T", None).unwrap();
     rename_as(&mut node, &ann, &format!("cn=T,{PEOPLE}"), "cn=U", None).unwrap();
+}
+
+/// The tables of a zone must neither serve nor learn from the entries that a pattern picks out.
+#[test]
+fn a_regular_expression_tells_siblings_apart() {
+    for others in ["users".to_owned(), format!(r#"group="cn=helpers,{GROUPS}""#)] {
+        let mut node = node(&format!(
+            r#"access to dn.regex="^(cn=ann|cn=cid|uidNumber=7|cn=two.sn=parts),ou=people," by * none
+               access to dn.regex="^cn=team ([^,]+)," by group.expand="cn=$1,{GROUPS}" read by dn.regex="^cn=$1," read
+               access to * by {others} read"#
+        ));
+        let teams = ["cn=team helpers", "cn=team others", "cn=team ANN", "cn=team An"];
+        for rdn in ["uidNumber=7", "uidNumber=8", "sn=Parts+cn=Two"].iter().chain(&teams) {
+            let class = ("objectClass", &["organizationalUnit", "extensibleObject"][..]);
+            node.add(&format!("{rdn},{PEOPLE}"), &[class, ("ou", &["x"])]).unwrap();
+        }
+        let ask = Ask { base: PEOPLE, scope: Scope::OneLevel, identity: user(&node, "Ann"), ..Ask::default() };
+        let visible = ["cn=Bob", "cn=Eve", "uidNumber=8", teams[0], teams[2]];
+        assert_eq!(ask.names(&node), visible);
+        for rdn in (Ask { identity: ADMIN, ..ask.clone() }).names(&node) {
+            let read = Ask { base: &format!("{rdn},{PEOPLE}"), ..ask.clone() }.run(&node.view());
+            assert_eq!(read.is_ok(), visible.contains(&&*rdn), "{rdn}");
+        }
+    }
 }

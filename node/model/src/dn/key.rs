@@ -12,6 +12,13 @@ impl NormRdn {
         &self.0
     }
 
+    /// Returns the attribute ID and the normalised value, unless the RDN has several.
+    pub(crate) fn single(&self) -> Option<(usize, &[u8])> {
+        let (attribute, rest) = take_varint(&self.0)?;
+        let (length, rest) = take_varint(rest)?;
+        (rest.len() == length + 1).then(|| (attribute, &rest[..length]))
+    }
+
     pub fn into_bytes(self) -> Vec<u8> {
         self.0
     }

@@ -1,7 +1,7 @@
 //! Rewrites the spelling of a DN without changing which entry it names.
 
-use crate::dn::{Ava, Dn, Rdn, is_within_limits, split_literal, split_type};
-use crate::schema::Schema;
+use crate::dn::{Ava, Dn, NormRdn, Rdn, is_within_limits, split_literal, split_type};
+use crate::schema::{AttrId, Schema};
 
 /// How a DN spells special characters. RFC 4514 allows both ways.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -70,6 +70,16 @@ impl Rdn {
             Ava { attribute: attribute.to_owned(), value: ava.value.clone() }
         };
         Rdn { avas: self.avas.iter().map(name).collect() }
+    }
+}
+
+impl NormRdn {
+    /// Returns the type and the value that [`Dn::uniform`] gives this RDN, if it has one text.
+    pub fn uniform<'a>(&'a self, schema: &'a Schema) -> Option<(&'a str, &'a str)> {
+        let (id, value) = self.single()?;
+        let attribute = schema.attribute_by_id(AttrId(id.try_into().ok()?))?;
+        attribute.equality.filter(|rule| rule.has_text_keys())?;
+        Some((attribute.name(), std::str::from_utf8(value).ok()?))
     }
 }
 

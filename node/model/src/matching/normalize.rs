@@ -107,6 +107,13 @@ impl Dn {
     }
 }
 
+impl NormDn {
+    /// Works like [`Dn::parse`] followed by [`Dn::normalize`], with far fewer allocations.
+    pub fn parse(text: impl AsRef<[u8]>, schema: &Schema) -> Option<NormDn> {
+        NormDn::from_key(&MatchingRule::DistinguishedNameMatch.normalize(text.as_ref(), schema).ok()?)
+    }
+}
+
 impl Rdn {
     /// Normalises the RDN. See [`Dn::normalize`].
     pub fn normalize(&self, schema: &Schema) -> Result<NormRdn, DnError> {
