@@ -7,7 +7,7 @@ use super::rules::{GroupKind, GroupRules, Link};
 use super::url::MemberUrl;
 use crate::error::DirectoryError;
 use crate::index::idset::IdSet;
-use crate::index::posting::{self, KeyRange};
+use crate::index::posting::{self, KeyRange, Peek};
 use crate::index::record::{Kind, ORDERED_MAX, record_key};
 use crate::index::{IndexTypes, Indexes};
 use crate::tree::dit::{self, Resolved};
@@ -16,7 +16,7 @@ use crate::tree::naming_context::NamingContext;
 use crate::tree::records::Records;
 use crate::tree::stored;
 use crate::tree::tables::{self, ID2ENTRY};
-use bindery_model::dn::{Dn, NormDn};
+use bindery_model::dn::NormDn;
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
@@ -55,6 +55,8 @@ pub(crate) struct GroupCache {
     dynamic: OnceLock<Vec<(u64, MemberUrl)>>,
     /// The ids alone are much cheaper, and every search that returns `*` needs them.
     dynamic_ids: OnceLock<IdSet>,
+    /// The positions of the kinds that no group has.
+    unused_kinds: OnceLock<Vec<usize>>,
 }
 
 /// The rights of a client. Without this check, anyone who may create a dynamic group could use its
@@ -115,7 +117,7 @@ impl<'a, R: Records> Groups<'a, R> {
     pub(crate) fn of(&self, member: &Member<'_>) -> Result<BTreeSet<u64>, DirectoryError> {
         let mut groups = BTreeSet::new();
         let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(groups) };
-        for kind in &self.source.rules.kinds {
+        for kind in self.listing_kinds()? {
             for key in self.keys(kind, &name, member.values) {
                 for group in self.those_of_kind(&self.listing(kind, &key)?, kind)?.iter_from(0) {
                     if self.reaches(group, kind, &name)? {
@@ -135,7 +137,7 @@ impl<'a, R: Records> Groups<'a, R> {
     /// Returns whether [`Groups::of`] includes `group`, without reading the other groups.
     pub(crate) fn contains(&self, group: u64, member: &Member<'_>) -> Result<bool, DirectoryError> {
         let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
-        for kind in &self.source.rules.kinds {
+        for kind in self.listing_kinds()? {
             for key in self.keys(kind, &name, member.values) {
                 if self.listing(kind, &key)?.contains(group)
                     && self.is_of_kind(group, kind)?
@@ -314,6 +316,22 @@ impl<'a, R: Records> Groups<'a, R> {
         Ok(true)
     }
 
+    /// Returns the kinds of group that may list an entry. Most directories use one or two of them,
+    /// and each costs a lookup per entry.
+    fn listing_kinds(&self) -> Result<impl Iterator<Item = &'a GroupKind>, DirectoryError> {
+        let kinds = self.source.rules.kinds.iter().enumerate().filter(|(_, kind)| kind.link != Link::Url);
+        // Only a search has closures. Other callers ask about too few entries to gain from this.
+        if self.closures.is_some() && self.cache.unused_kinds.get().is_none() {
+            let mut unused = Vec::new();
+            for (at, (tree, key)) in kinds.clone().filter_map(|(at, kind)| Some((at, self.class_list(kind)?))) {
+                unused.extend(matches!(posting::peek(self.source.records, tree, &key)?, Peek::Empty).then_some(at));
+            }
+            self.cache.unused_kinds.get_or_init(|| unused);
+        }
+        let unused = self.cache.unused_kinds.get().map_or(&[][..], Vec::as_slice);
+        Ok(kinds.filter(|(at, _)| !unused.contains(at)).map(|(_, kind)| kind))
+    }
+
     /// Returns the normalised values by which a group of this kind may list an entry.
     fn keys(&self, kind: &GroupKind, name: &NormDn, values: &dyn EntryValues) -> Vec<Vec<u8>> {
         let GroupSource { schema, rules, repairs, contexts, .. } = self.source;
@@ -458,6 +476,6 @@ impl<'a, R: Records> Groups<'a, R> {
     }
 
     fn normalize(&self, dn: &str) -> Option<NormDn> {
-        Dn::parse(dn).and_then(|dn| dn.normalize(self.source.schema)).ok()
+        NormDn::parse(dn, self.source.schema)
     }
 }

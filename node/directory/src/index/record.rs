@@ -79,11 +79,9 @@ fn escape(value: &[u8], out: &mut Vec<u8>) {
     if !value.contains(&0) {
         return out.extend_from_slice(value);
     }
-    for byte in value {
-        out.push(*byte);
-        if *byte == 0 {
-            out.push(0xff);
-        }
+    for part in value.split_inclusive(|byte| *byte == 0) {
+        out.extend_from_slice(part);
+        out.extend(part.ends_with(&[0]).then_some(0xff));
     }
 }
 

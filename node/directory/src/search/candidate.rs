@@ -4,6 +4,7 @@ use crate::access::{Rights, Table};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::groups::{Groups, Member, WithGroups};
 use crate::state::view::ReadView;
+use crate::tree::dit::USUAL_DN_BYTES;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::name_cache::{Ancestry, LocalAncestry};
 use crate::tree::records::Records;
@@ -25,7 +26,7 @@ pub(crate) struct Parent<'a> {
 
 impl Parent<'_> {
     /// Returns the parent's ancestry, or `None` if the parent is the root or is missing.
-    fn ancestry(&self) -> Result<Option<&Ancestry>, DirectoryError> {
+    pub(crate) fn ancestry(&self) -> Result<Option<&Ancestry>, DirectoryError> {
         if self.id == ROOT_ID {
             return Ok(None);
         }
@@ -49,7 +50,7 @@ impl Parent<'_> {
 
     /// Returns the DN of the child named `rdn`.
     pub(crate) fn dn_of_child(&self, rdn: &str) -> Result<String, DirectoryError> {
-        let mut dn = String::new();
+        let mut dn = String::with_capacity(USUAL_DN_BYTES);
         self.write_dn(rdn, &mut dn)?;
         Ok(dn)
     }

@@ -1,6 +1,7 @@
 //! The dereference control (draft-masarati-ldap-deref), with which SSSD reads a group and its
 //! members in one request.
 
+use super::candidate::Parent;
 use super::emit::{Dereferenced, Picker};
 use super::present::{Presenter, Shown};
 use super::request::{Dereference, Extras, Matcher, SearchRequest};
@@ -8,13 +9,13 @@ use super::selection::Selection;
 use crate::access::{Asker, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::state::view::ReadView;
-use crate::tree::dit::{self, Resolved};
 use crate::tree::records::Published;
 use crate::tree::stored;
 use crate::tree::tables::{self, ID2ENTRY};
-use bindery_model::dn::Dn;
+use bindery_model::dn::NormDn;
 use bindery_model::filter::ResolvedFilter;
 use bindery_model::matching::MatchingRule;
+use std::cell::OnceCell;
 
 /// The most that one entry can bring along: about 100,000 members with SSSD's attributes.
 const BYTES_MAX: u64 = 48 << 20;
@@ -78,19 +79,17 @@ impl ReadView {
         picker: &mut Picker,
     ) -> Result<Option<u64>, DirectoryError> {
         let (dn, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
-        let Ok(name) = Dn::parse(dn).and_then(|dn| dn.normalize(self.schema())) else { return Ok(None) };
-        let Resolved::Found { id } = dit::resolve(&self.store, self.settings().naming_contexts(), &name)? else {
-            return Ok(None);
-        };
+        let Some(name) = NormDn::parse(dn, self.schema()) else { return Ok(None) };
+        let Some(id) = self.id_of(&name)? else { return Ok(None) };
         let rights = presenter.asker.on_named(id, &name)?;
         if !rights.entry.has(Rights::READ) {
             return Ok(None);
         }
         let bytes = self.store.get_vec(ID2ENTRY, &tables::id_key(id))?.unwrap_or_default();
         let entry = stored::parse(id, &bytes)?;
-        let parent = self.ancestry(entry.parent())?.map(|parent| format!(",{}", parent.dn)).unwrap_or_default();
+        let dn = Parent { view: self, id: entry.parent(), ancestry: OnceCell::new() }.dn_of_child(entry.rdn())?;
         let shown = Shown { id, entry: &entry, stored_bytes: bytes.len() as u64, rights: &rights, is_deleted: false };
-        presenter.encode(&shown, &format!("{}{parent}", entry.rdn()), picker, &mut 0)
+        presenter.encode(&shown, &dn, picker, &mut 0)
     }
 }
 

@@ -93,9 +93,11 @@ impl Ask<'_> {
     pub fn with_request<T>(&self, then: impl FnOnce(&SearchRequest<'_>) -> T) -> T {
         let filter = Filter::parse(self.filter).unwrap();
         let attributes: Vec<&[u8]> = self.attributes.iter().map(|name| name.as_bytes()).collect();
+        // The node gives every search a memo.
+        let fresh = PlanMemo::default();
         let request = SearchRequest {
             for_replica: self.for_replica,
-            memo: self.memo,
+            memo: self.memo.or(Some(&fresh)),
             extras: Default::default(),
             base: self.base,
             scope: self.scope,
