@@ -15,7 +15,7 @@ const ENTRIES: usize = 150;
 
 const BASE: &str = "dc=example,dc=com";
 
-fn directory(indexes: &[(&str, IndexTypes)]) -> Node {
+pub(super) fn directory(indexes: &[(&str, IndexTypes)]) -> Node {
     let mut node = Node::blank();
     let request = BootstrapRequest {
         naming_contexts: vec![BASE.into()],
@@ -233,4 +233,17 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn an_index_that_ignores_case_serves_an_exact_match() {
+    let mut node = directory(&all_indexes());
+    for (number, sn) in ["Da Silva", "da silva", "\u{ff24}a  Silva", "Other"].into_iter().enumerate() {
+        node.add(&format!("cn={number},{BASE}"), &[("objectClass", &["person"]), ("sn", &[sn])]).unwrap();
+    }
+    let filter = "(sn:caseExactMatch:=Da Silva)";
+    assert_eq!(Ask { filter, ..Ask::default() }.names(&node), ["cn=0", "cn=2"]);
+    assert_eq!(Ask { filter: &format!("(&(sn=*)(!{filter}))"), ..Ask::default() }.names(&node), ["cn=1", "cn=3"]);
+    let plan = node.view().explain(BASE, Scope::Subtree, &Filter::parse(filter).unwrap(), &ADMIN).unwrap();
+    assert_eq!(plan.candidates, Some(3));
 }

@@ -18,6 +18,7 @@ use crate::index::types::IndexTypes;
 use crate::tree::records::Published;
 use crate::tree::virtuals::{Virtual, Virtuals};
 use bindery_model::filter::{Assertion, AttributeTest, ResolvedFilter, SubstringParts};
+use bindery_model::matching::MatchingRule::{CaseExactIa5Match, CaseExactMatch, CaseIgnoreIa5Match, CaseIgnoreMatch};
 use bindery_model::schema::{AttrId, AttributeType, Schema};
 use bindery_store::TreeId;
 
@@ -186,7 +187,7 @@ impl Planner<'_> {
     }
 
     /// Plans an assertion on the indexes of `attribute`. Returns `None` if no index applies. Index
-    /// keys come from the attribute's own matching rules, so they cannot serve any other rule.
+    /// keys come from the attribute's own matching rules, so they can hardly serve any other.
     fn lookup(&self, attribute: &AttributeType, assertion: &Assertion) -> Result<Option<Node>, DirectoryError> {
         let id = attribute.id;
         if let Some(computed) = self.computed.get(id) {
@@ -209,6 +210,12 @@ impl Planner<'_> {
                 Ok(self.lookup(attribute, &Assertion::Present)?.map(Node::inexact))
             }
             Assertion::Equality { rule, key } if attribute.equality == Some(*rule) => self.equal(attribute, key),
+            // Logins that respect case use `(uid:caseExactMatch:=NAME)`.
+            Assertion::Equality { rule: CaseExactMatch | CaseExactIa5Match, key }
+                if key.is_ascii() && matches!(attribute.equality, Some(CaseIgnoreMatch | CaseIgnoreIa5Match)) =>
+            {
+                Ok(self.equal(attribute, &key.to_ascii_lowercase())?.map(Node::inexact))
+            }
             Assertion::ObjectClass { class } => match self.schema.object_class_by_id(*class) {
                 Some(class) => self.equal(attribute, class.oid.as_bytes()),
                 None => Ok(None),
