@@ -1,7 +1,7 @@
 //! A small cache for sets of ids that took long to read.
 //!
-//! A key includes the digest of the tree that was read. A set thus serves every version that has
-//! the same tree, and is never stale.
+//! A key names all that its set depends on, such as the digest of the tree that was read. A set
+//! thus serves every version that has the same key, and is never stale.
 
 use super::idset::IdSet;
 use parking_lot::Mutex;
@@ -10,28 +10,39 @@ use std::sync::Arc;
 /// The number of sets to keep. Few are in use at once, and a lookup compares them all.
 const SETS_MAX: usize = 32;
 /// The memory of all their ids. That is one bit for each of eight million entries.
-const BYTES_MAX: usize = 1 << 20;
+pub const BYTES_MAX: usize = 1 << 20;
+
+/// Ids in any form.
+pub trait Ids {
+    fn bytes(&self) -> usize;
+}
+
+/// `None` means that reading them has exceeded a limit.
+impl Ids for Option<IdSet> {
+    fn bytes(&self) -> usize {
+        self.as_ref().map_or(0, IdSet::bytes)
+    }
+}
 
 /// The sets that were used last, oldest first.
 #[derive(Debug)]
-pub struct Recent<K>(Mutex<Vec<Arc<Kept<K>>>>);
+pub struct Recent<K, V = Option<IdSet>>(Mutex<Vec<Arc<Kept<K, V>>>>);
 
 #[derive(Debug)]
-pub struct Kept<K> {
+pub struct Kept<K, V = Option<IdSet>> {
     pub key: K,
-    /// `None` if reading them has exceeded a limit.
-    pub ids: Option<IdSet>,
+    pub ids: V,
 }
 
-impl<K> Default for Recent<K> {
+impl<K, V> Default for Recent<K, V> {
     fn default() -> Self {
         Recent(Mutex::default())
     }
 }
 
-impl<K> Recent<K> {
+impl<K, V: Ids> Recent<K, V> {
     /// Returns a set that `serves` the caller, and makes it the newest.
-    pub fn find(&self, serves: impl Fn(&Kept<K>) -> bool) -> Option<Arc<Kept<K>>> {
+    pub fn find(&self, serves: impl Fn(&Kept<K, V>) -> bool) -> Option<Arc<Kept<K, V>>> {
         let mut sets = self.0.lock();
         let at = sets.iter().rposition(|own| serves(own))?;
         sets[at..].rotate_left(1);
@@ -39,8 +50,8 @@ impl<K> Recent<K> {
     }
 
     /// Adds a set, and drops the oldest ones that no longer fit.
-    pub fn keep(&self, key: K, ids: Option<IdSet>) -> Arc<Kept<K>> {
-        let bytes = |kept: &Arc<Kept<K>>| kept.ids.as_ref().map_or(0, IdSet::bytes);
+    pub fn keep(&self, key: K, ids: V) -> Arc<Kept<K, V>> {
+        let bytes = |kept: &Arc<Kept<K, V>>| kept.ids.bytes();
         let kept = Arc::new(Kept { key, ids });
         if bytes(&kept) <= BYTES_MAX {
             let mut sets = self.0.lock();

@@ -9,6 +9,8 @@ use super::strategy::{self, Candidates, Walk};
 use crate::access::{Asker, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::index::idset::IdSet;
+use crate::index::scope_cache::Below;
+use crate::state::reader_cache::Beyond;
 use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
@@ -17,6 +19,8 @@ use crate::tree::records::Published;
 use crate::tree::scope::{self, SUBTREE_LISTED, Scope};
 use crate::tree::tables::ROOT_ID;
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use xxhash_rust::xxh3::Xxh3;
 
 /// Which aliases a search follows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -29,77 +33,93 @@ pub struct Deref {
 
 /// The maximum number of aliases to follow while resolving one DN.
 const HOPS_MAX: usize = 8;
-/// The maximum number of subtrees that aliases may add to a search. Each candidate is tested
-/// against all of them.
-const SUBTREES_MAX: usize = 100;
-/// The maximum numbers of aliases that a search follows and examines. Every slice of the search
-/// repeats this work.
-const FOLLOWED_MAX: usize = 1_000;
-const EXAMINED_MAX: u64 = 10_000;
-
-/// The entries and subtrees that aliases add to the scope of a search.
-#[derive(Debug, Default)]
-pub(crate) struct Beyond {
-    subtrees: Vec<u64>,
-    /// Targets that are leaves, or whose descendants are not searched.
-    entries: BTreeSet<u64>,
-}
+/// The maximum numbers of aliases that a search follows, and tests for its scope. Each takes a few
+/// tenths of a second, during which the search cannot yield.
+const FOLLOWED_MAX: usize = 100_000;
+const EXAMINED_MAX: u64 = 1 << 20;
 
 impl Beyond {
     pub(crate) fn contains(&self, id: u64, parent: &Parent<'_>) -> Result<bool, DirectoryError> {
-        if self.entries.contains(&id) || self.subtrees.contains(&id) {
-            return Ok(true);
-        }
-        for root in &self.subtrees {
-            if parent.is_within(*root)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        Ok(self.targets.contains(id)
+            || !self.subtrees.is_empty()
+                && parent.ancestry()?.is_some_and(|own| own.chain.iter().any(|id| self.subtrees.contains(*id))))
     }
 }
 
+/// What a client finds when it resolves a DN.
+enum Hop {
+    /// It meets the alias with this id, and continues with this DN.
+    Alias(u64, String),
+    End(Resolved),
+}
+
+fn too_many(what: String) -> OpError {
+    OpError::new(OpErrorKind::AdminLimitExceeded, what)
+}
+
+fn require_examinable(aliases: u64) -> Result<(), OpError> {
+    if aliases > EXAMINED_MAX {
+        return Err(too_many(format!("more than {EXAMINED_MAX} aliases: search without following them")));
+    }
+    Ok(())
+}
+
 impl ReadView {
-    /// Dereferences the aliases in `name` that the requester may see, and returns the resulting
-    /// DN.
-    pub(crate) fn follow(&self, mut name: Name, asker: &Asker<'_, Published>) -> Result<Name, OpError> {
+    /// Dereferences the aliases in `name` that the requester may see. Returns the resulting DN, or
+    /// `None` if there is no such alias.
+    pub(crate) fn follow(&self, name: &Name, asker: &Asker<'_, Published>) -> Result<Option<Name>, OpError> {
+        let Some(aliases) = self.aliases()? else { return Ok(None) };
+        let Hop::Alias(alias, dn) = self.hop(aliases, name, asker)? else { return Ok(None) };
+        let (_, dn) = self.destination(aliases, (alias, dn), asker)?;
+        Name::parse(&dn, &self.config.schema).map(Some)
+    }
+
+    fn hop(&self, aliases: &Special, name: &Name, asker: &Asker<'_, Published>) -> Result<Hop, DirectoryError> {
+        let resolved = dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm)?;
+        let (id, missing) = match resolved {
+            Resolved::Found { id } => (id, 0),
+            Resolved::Missing { nearest: Some(id), missing } => (id, missing),
+            _ => return Ok(Hop::End(resolved)),
+        };
+        let Some(target) = self.visibly_aliased(aliases, id, asker)? else { return Ok(Hop::End(resolved)) };
+        Ok(Hop::Alias(id, name.dn.rdns()[..missing].iter().map(|rdn| format!("{rdn},")).chain([target]).collect()))
+    }
+
+    /// Returns the id and the DN of the entry that `dn` leads to, after `alias` has led to `dn`.
+    fn destination(
+        &self,
+        aliases: &Special,
+        (mut alias, mut dn): (u64, String),
+        asker: &Asker<'_, Published>,
+    ) -> Result<(u64, String), OpError> {
         // The matched DN is that of the last alias followed (RFC 4511 4.1.9).
         let problem = |alias: u64, what: &str| match self.dn_of(alias) {
             Ok(matched_dn) => OpError { matched_dn, ..OpError::new(OpErrorKind::AliasProblem, what) },
             Err(error) => error.into(),
         };
-        let mut last = ROOT_ID;
-        let Some(aliases) = self.aliases()? else { return Ok(name) };
-        for hop in 0..=HOPS_MAX {
-            let (nearest, missing) =
-                match dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm)? {
-                    Resolved::Found { id } => (Some(id), 0),
-                    Resolved::Missing { nearest, missing } => (nearest, missing),
-                    Resolved::Root => (None, 0),
-                };
-            let known = match nearest {
-                Some(id) => Some((id, asker.on_id(id)?.entry != Rights::NONE)),
-                None => None,
+        for _ in 0..HOPS_MAX {
+            let hop = Name::with(&dn, &self.config.schema, |name| {
+                let name = name.map_err(|_| problem(alias, "an alias leads to what is no name"))?;
+                let hop = self.hop(aliases, name, asker)?;
+                let is_hidden = matches!(hop, Hop::End(Resolved::Found { id })
+                    if asker.on_named(id, &name.norm)?.entry == Rights::NONE);
+                Ok::<_, OpError>((!is_hidden).then_some(hop))
+            })?;
+            (alias, dn) = match hop {
+                Some(Hop::Alias(next, target)) => (next, target),
+                Some(Hop::End(Resolved::Found { id })) => return Ok((id, dn)),
+                Some(Hop::End(Resolved::Root)) => return Ok((ROOT_ID, dn)),
+                _ => return Err(problem(alias, "an alias leads to no entry")),
             };
-            let target = match known {
-                Some((id, true)) => self.aliased(aliases, id)?.map(|target| (id, target)),
-                _ => None,
-            };
-            let Some((alias, target)) = target else {
-                // If no alias was followed, the caller reports a missing entry itself.
-                let is_there = missing == 0 && known.is_none_or(|(_, knows)| knows);
-                return if hop > 0 && !is_there { Err(problem(last, "an alias leads to no entry")) } else { Ok(name) };
-            };
-            last = alias;
-            let below: String = name.dn.rdns()[..missing].iter().map(|rdn| format!("{rdn},")).collect();
-            name = Name::parse(&format!("{below}{target}"), &self.config.schema)
-                .map_err(|_| problem(last, "an alias leads to what is no name"))?;
         }
-        Err(problem(last, "an alias leads to another, and so on for too long"))
+        Err(problem(alias, "an alias leads to another, and so on for too long"))
     }
 
     /// Returns the target DN of entry `id`, or `None` if the entry is not an alias.
     pub(crate) fn aliased(&self, aliases: &Special, id: u64) -> Result<Option<String>, DirectoryError> {
+        if aliases.ids.as_ref().is_some_and(|ids| !ids.contains(id)) {
+            return Ok(None);
+        }
         let target = self.with_entry(id, |entry| {
             let value = entry.values_of(aliases.mark).next().filter(|_| self.is_special(aliases, id, &entry));
             value.map(|value| String::from_utf8_lossy(value).into_owned())
@@ -107,47 +127,116 @@ impl ReadView {
         Ok(target.flatten())
     }
 
-    /// Collects the targets of the aliases in scope, transitively. Ignores dangling aliases, and
-    /// returns `None` if there are no targets.
+    /// Works like [`Self::aliased`], but ignores an alias that is hidden from the requester.
+    fn visibly_aliased(
+        &self,
+        aliases: &Special,
+        id: u64,
+        asker: &Asker<'_, Published>,
+    ) -> Result<Option<String>, DirectoryError> {
+        let Some(target) = self.aliased(aliases, id)? else { return Ok(None) };
+        Ok((asker.on_id(id)?.entry != Rights::NONE).then_some(target))
+    }
+
+    /// Returns the targets of the aliases in scope, or `None` if there are none.
     pub(crate) fn beyond(
         &self,
         base: u64,
         scope: Scope,
         asker: &Asker<'_, Published>,
-    ) -> Result<Option<Beyond>, OpError> {
-        let aliases = self.aliases()?;
-        let Some(ids) = aliases.and_then(|aliases| aliases.ids.as_ref()) else { return Ok(None) };
-        let too_many = |what: String| Err(OpError::new(OpErrorKind::AdminLimitExceeded, what));
-        if ids.len() > EXAMINED_MAX {
-            return too_many(format!("more than {EXAMINED_MAX} aliases: search without following them"));
+    ) -> Result<Option<Arc<Beyond>>, OpError> {
+        let Some(aliases @ Special { ids: Some(ids), .. }) = self.aliases()? else { return Ok(None) };
+        if !self.above_aliases(ids)?.contains(base) {
+            return Ok(None);
         }
-        let mut beyond = Beyond::default();
-        let mut left: Vec<u64> = ids.iter_from(0).collect();
-        let (mut open, mut followed) = (vec![(base, scope)], 0);
+        // Every slice and every page of a search asks again.
+        let (cache, key) = (&self.caches.readers.aliased, (self.reader(asker.identity()), base, scope));
+        let kept = match cache.find(|own| own.key == key) {
+            Some(known) => known,
+            None => cache.keep(key, Arc::new(self.find_beyond((aliases, ids), (base, scope), asker)?)),
+        };
+        Ok((!kept.ids.targets.is_empty()).then(|| kept.ids.clone()))
+    }
+
+    /// Follows the aliases in `scope` and in the subtrees that they add. Ignores dangling ones.
+    fn find_beyond(
+        &self,
+        (aliases, ids): (&Special, &IdSet),
+        scope: (u64, Scope),
+        asker: &Asker<'_, Published>,
+    ) -> Result<Beyond, OpError> {
+        let (mut targets, mut subtrees, mut followed) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        let (mut open, mut examined) = (vec![scope], 0);
         while let Some((root, scope)) = open.pop() {
-            for id in std::mem::take(&mut left) {
-                if !self.is_below(id, root, scope)? {
-                    left.push(id);
+            for id in self.aliases_below(ids, (root, scope), &mut examined)?.iter_from(0) {
+                if !followed.insert(id) {
                     continue;
                 }
-                followed += 1;
-                if followed > FOLLOWED_MAX {
-                    return too_many(format!("more than {FOLLOWED_MAX} aliases are in scope"));
+                if followed.len() > FOLLOWED_MAX {
+                    return Err(too_many(format!("more than {FOLLOWED_MAX} aliases are in scope")));
                 }
-                let Some(target) = self.stands_for(id, asker)? else { continue };
-                if scope == Scope::OneLevel || dit::children(&self.store, target)? == 0 {
-                    beyond.entries.insert(target);
-                } else if !beyond.subtrees.contains(&target) {
-                    if beyond.subtrees.len() >= SUBTREES_MAX {
-                        return too_many(format!("aliases in scope stand for more than {SUBTREES_MAX} subtrees"));
-                    }
-                    beyond.subtrees.push(target);
+                let Some(target) = self.stands_for(aliases, id, asker)? else { continue };
+                targets.push(target);
+                if scope != Scope::OneLevel && dit::children(&self.store, target)? > 0 && subtrees.insert(target) {
                     open.push((target, Scope::Subtree));
                 }
             }
         }
-        let is_empty = beyond.subtrees.is_empty() && beyond.entries.is_empty();
-        Ok((!is_empty).then_some(beyond))
+        Ok(Beyond { targets: IdSet::from_unsorted(targets), subtrees: IdSet::from_sorted(Vec::from_iter(subtrees)) })
+    }
+
+    /// Returns those of `aliases` that are in `scope` of `root`, not counting `root` itself.
+    fn aliases_below(
+        &self,
+        aliases: &IdSet,
+        (root, scope): (u64, Scope),
+        examined: &mut u64,
+    ) -> Result<IdSet, OpError> {
+        if !self.above_aliases(aliases)?.contains(root) {
+            return Ok(IdSet::Empty);
+        }
+        let below = if scope == Scope::OneLevel { Below::Children(root) } else { Below::Descendants(root) };
+        let listed = self.caches.scopes.list(&self.store, below, aliases.len())?;
+        *examined += listed.as_ref().map_or(u64::MAX, IdSet::len).min(aliases.len());
+        require_examinable(*examined)?;
+        if let Some(listed) = listed {
+            return Ok(listed.and(aliases));
+        }
+        let mut found = Vec::new();
+        for id in aliases.iter_from(0) {
+            found.extend(self.is_below(id, root, scope)?.then_some(id));
+        }
+        Ok(IdSet::from_sorted(found))
+    }
+
+    /// Returns the ancestors of all `aliases`. Java's clients follow aliases by default, so a
+    /// scope without any must cost nothing, even between writes.
+    fn above_aliases(&self, aliases: &IdSet) -> Result<&IdSet, OpError> {
+        if let Some(known) = self.specials.above_aliases.get() {
+            return Ok(known);
+        }
+        require_examinable(aliases.len())?;
+        let mut hash = Xxh3::new();
+        aliases.iter_from(0).for_each(|id| hash.update(&id.to_le_bytes()));
+        // Ids are never reused, and only a rename can move an entry.
+        let (cache, key) = (&self.caches.above_aliases, (self.naming_generation, hash.digest128()));
+        let kept = match cache.find(|own| own.key == key) {
+            Some(known) => known,
+            None => cache.keep(key, Some(self.ancestors_of(aliases)?)),
+        };
+        Ok(self.specials.above_aliases.get_or_init(|| kept.ids.clone().expect("only whole sets are kept")))
+    }
+
+    fn ancestors_of(&self, ids: &IdSet) -> Result<IdSet, DirectoryError> {
+        let mut found = BTreeSet::from([ROOT_ID]);
+        for mut id in ids.iter_from(0) {
+            while let Some(record) = dit::parent_record(&self.store, id)?
+                && found.insert(record.parent)
+            {
+                id = record.parent;
+            }
+        }
+        Ok(IdSet::from_sorted(Vec::from_iter(found)))
     }
 
     /// Returns whether entry `id` is in `scope` of `root`, not counting `root` itself.
@@ -164,16 +253,12 @@ impl ReadView {
     }
 
     /// Returns the id of the final target of alias `id`.
-    fn stands_for(&self, id: u64, asker: &Asker<'_, Published>) -> Result<Option<u64>, OpError> {
-        let Some(dn) = self.dn_of(id)? else { return Ok(None) };
-        let name = match self.follow(Name::parse(&dn, &self.config.schema)?, asker) {
-            Ok(name) => name,
-            Err(error) if error.kind == OpErrorKind::AliasProblem => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        match dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm)? {
-            Resolved::Found { id: target } if target != id => Ok(Some(target)),
-            _ => Ok(None),
+    fn stands_for(&self, aliases: &Special, id: u64, asker: &Asker<'_, Published>) -> Result<Option<u64>, OpError> {
+        let Some(dn) = self.visibly_aliased(aliases, id, asker)? else { return Ok(None) };
+        match self.destination(aliases, (id, dn), asker) {
+            Ok((target, _)) => Ok((target != ROOT_ID).then_some(target)),
+            Err(error) if error.kind == OpErrorKind::AliasProblem => Ok(None),
+            Err(error) => Err(error),
         }
     }
 
@@ -189,8 +274,9 @@ impl ReadView {
         if plan.estimate() > SUBTREE_LISTED as u64
             && let Some(ids) = self.listed(base, scope, beyond)?
         {
-            let exact = matches!(plan, Node::All { exact: true });
-            return Ok(Candidates { walk: Walk::Ids(ids), exact, in_scope: true });
+            let found = plan.candidates_within(&self.store, &self.caches.ranges, from, ids)?;
+            let exact = plan.is_exact() && found.is_whole;
+            return Ok(Candidates { walk: found.ids.map_or(Walk::All, Walk::Ids), exact, in_scope: true });
         }
         let all = strategy::candidates(self, ROOT_ID, Scope::Subtree, true, plan, from)?;
         Ok(Candidates { in_scope: false, ..all })
@@ -198,9 +284,7 @@ impl ReadView {
 
     /// Lists all entries of the extended scope. Returns `None` if there are too many.
     fn listed(&self, base: u64, scope: Scope, beyond: &Beyond) -> Result<Option<IdSet>, DirectoryError> {
-        let mut all: Vec<u64> = beyond.entries.iter().copied().collect();
-        let mut roots = beyond.subtrees.clone();
-        all.extend(&roots);
+        let (mut all, mut roots) = (Vec::new(), Vec::from_iter(beyond.subtrees.iter_from(0)));
         match scope {
             Scope::Base => all.push(base),
             Scope::OneLevel if dit::children(&self.store, base)? > SUBTREE_LISTED as u64 => return Ok(None),
@@ -217,6 +301,6 @@ impl ReadView {
                 _ => return Ok(None),
             }
         }
-        Ok(Some(IdSet::from_unsorted(all)))
+        Ok(Some(IdSet::from_unsorted(all).or(&beyond.targets)))
     }
 }

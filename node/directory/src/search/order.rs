@@ -31,6 +31,7 @@ pub struct SortKey {
     pub reverse: bool,
 }
 
+#[derive(Debug)]
 struct Part {
     test: AttributeTest,
     rule: MatchingRule,
@@ -86,6 +87,7 @@ impl Part {
 }
 
 /// The sort keys of a request, resolved against a schema. There is at least one.
+#[derive(Debug)]
 pub(crate) struct Order(Vec<Part>);
 
 impl Order {

@@ -1,6 +1,5 @@
 //! The first steps of a search: resolving its base and planning its filter.
 
-use super::alias::Beyond;
 use super::candidate::{LOOKS_AT_ONCE, too_costly};
 use super::group_plan::GroupPlanner;
 use super::lookup::no_rights;
@@ -11,6 +10,7 @@ use super::strategy::{self, Candidates, Walk};
 use crate::access::{self, Asker, Identity, Rights};
 use crate::error::{DirectoryError, OpError};
 use crate::index::idset::IdSet;
+use crate::state::reader_cache::Beyond;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
@@ -215,8 +215,8 @@ impl ReadView {
         if !asker.may_anywhere(Rights::ALL) {
             return Err(no_rights(&self.config.settings, asker.identity()));
         }
-        let (name, follows) = (name?, request.aliases.base && self.aliases()?.is_some());
-        let followed = follows.then(|| self.follow(name.clone(), asker)).transpose()?;
+        let name = name?;
+        let followed = if request.aliases.base { self.follow(name, asker)? } else { None };
         let name = followed.as_ref().unwrap_or(name);
         let single_suffix = self.is_single_suffix(name);
         let resolve = || dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm);

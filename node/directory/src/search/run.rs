@@ -5,7 +5,6 @@
 //! one. The caller pauses it through [`Check`] and [`Flow`], and so controls how long it holds a
 //! view.
 
-use super::alias::Beyond;
 use super::candidate::{LOOKS_MAX, Parent, too_costly};
 use super::dereference::Followed;
 use super::emit::{Picker, SearchItem};
@@ -21,6 +20,7 @@ use crate::access::{Rights, Subject};
 use crate::error::DirectoryError;
 use crate::error::OpError;
 use crate::index::idset::IdSet;
+use crate::state::reader_cache::Beyond;
 use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
@@ -31,6 +31,7 @@ use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Assertion, ResolvedFilter, Tri};
 use std::cell::{Cell, OnceCell};
+use std::sync::Arc;
 
 /// The number of candidates between two calls of the caller's check, tens of microseconds of work.
 const CHECK_EVERY: u64 = 64;
@@ -103,7 +104,7 @@ impl ReadView {
         let candidates = match candidates {
             Some(given) => given,
             None => {
-                self.planned_candidates(request, (&matcher.filter, &asker), (base, single_suffix), beyond.as_ref())?
+                self.planned_candidates(request, (&matcher.filter, &asker), (base, single_suffix), beyond.as_deref())?
             }
         };
         let mut run = Run {
@@ -203,7 +204,7 @@ struct Run<'a, 'k> {
     in_scope: bool,
     /// See [`Pass::Keys`].
     keys: Option<(&'k Order, &'k mut Collect<'k>)>,
-    beyond: Option<Beyond>,
+    beyond: Option<Arc<Beyond>>,
     referrals: Option<&'a Special>,
     /// Set if the search follows aliases below the base.
     aliases: Option<&'a Special>,

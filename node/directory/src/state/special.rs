@@ -29,6 +29,8 @@ pub(crate) struct Specials {
     pub(crate) single_suffix: OnceLock<Resolved>,
     pub(crate) referrals: Once,
     pub(crate) aliases: Once,
+    /// The entries that have an alias among their descendants.
+    pub(crate) above_aliases: OnceLock<IdSet>,
     pub(crate) subentries: Once,
     pub(crate) groups: GroupCache,
     pub(crate) collections: OnceLock<Vec<Collection>>,

@@ -2,6 +2,7 @@
 
 use super::counters::State;
 use super::member_cache::MemberCache;
+use super::reader_cache::{Reader, ReaderCache};
 use super::special::Specials;
 use crate::access::{Asker, Identity, Peer};
 use crate::error::DirectoryError;
@@ -10,6 +11,7 @@ use crate::history::History;
 use crate::index::definition::Indexes;
 use crate::index::idset::IdSet;
 use crate::index::range_cache::RangeCache;
+use crate::index::recent::Recent;
 use crate::index::scope_cache::ScopeCache;
 use crate::settings::Configuration;
 use crate::settings::Settings;
@@ -63,6 +65,9 @@ pub(crate) struct Caches {
     pub(crate) members: MemberCache,
     pub(crate) ranges: RangeCache,
     pub(crate) scopes: ScopeCache,
+    pub(crate) readers: ReaderCache,
+    /// The ancestors of all aliases, by the naming generation and the hash of the aliases' ids.
+    pub(crate) above_aliases: Recent<(u64, u128)>,
 }
 
 impl std::ops::Deref for ReadView {
@@ -130,6 +135,10 @@ impl ReadView {
     /// Returns the access rules of this version as they apply to `identity`.
     pub(crate) fn asker<'a>(&'a self, identity: &'a Identity) -> Asker<'a, Published> {
         self.config.asker(&self.store, &self.repairs, identity, self.peer.as_deref()).remembering(self.serial)
+    }
+
+    pub(crate) fn reader(&self, identity: &Identity) -> Reader {
+        Reader { version: self.serial, identity: identity.clone(), peer: self.peer.clone() }
     }
 
     /// Returns the groups as `asker` sees them, or `None` if `memberOf` is turned off.

@@ -1,5 +1,6 @@
 //! Tests how searches treat aliases and subentries.
 
+use super::access::set_rules;
 use super::search::Ask;
 use super::*;
 use crate::change::op::index_change;
@@ -82,6 +83,52 @@ fn rfc4511_section_4_5_1_3_aliases_are_followed_as_asked() {
         let drop = index_change::prepare_drop(&node.view(), &ADMIN, "objectClass", IndexTypes::EQUALITY).unwrap();
         node.run(drop).unwrap();
     }
+}
+
+#[test]
+fn followed_aliases_reflect_each_change_and_each_client() {
+    let mut node = directory();
+    let full = |name: &str| format!("{name},dc=example,dc=com");
+    let below = |node: &Node, base| found(node, base, Scope::Subordinates, FOLLOWED).unwrap();
+    let (ada, eve) = ("uid=ada,ou=people", "uid=eve,ou=people");
+    for name in ["ou=a", "ou=b", "ou=inner,ou=a"] {
+        node.add_ou(&full(name)).unwrap();
+    }
+    assert_eq!(below(&node, "ou=a,"), ["ou=inner,ou=a"]);
+    let class = ("objectClass", &["alias", "extensibleObject"][..]);
+    node.add(&full("cn=x,ou=inner,ou=a"), &[class, ("aliasedObjectName", &[&full(ada)])]).unwrap();
+    assert_eq!(below(&node, "ou=a,"), ["ou=inner,ou=a", ada]);
+    node.rename(&full("ou=inner,ou=a"), "ou=inner", false, Some(&full("ou=b"))).unwrap();
+    let (inner, alias) = ("ou=inner,ou=b", "cn=x,ou=inner,ou=b");
+    assert_eq!(below(&node, "ou=b,"), [inner, ada]);
+    node.modify(&full(alias), &[(ChangeKind::Replace, "aliasedObjectName", &[&full(eve)])]).unwrap();
+    assert_eq!(below(&node, "ou=b,"), [inner]);
+    node.add_person(&full(eve)).unwrap();
+    assert_eq!(below(&node, "ou=b,"), [inner, eve]);
+    node.add_ou(&full("ou=desk,uid=eve,ou=people")).unwrap();
+    for hidden in [alias, eve].map(full) {
+        set_rules(&mut node, &format!(r#"access to dn.base="{hidden}" by * none access to * by * read"#)).unwrap();
+        let names = |identity| Ask { base: &full(inner), aliases: FOLLOWED, identity, ..Ask::default() }.names(&node);
+        assert_eq!(names(ADMIN), ["ou=inner", "uid=eve", "ou=desk"]);
+        assert_eq!(names(Identity::Anonymous), ["ou=inner"]);
+    }
+}
+
+#[test]
+fn thousands_of_aliases_are_followed() {
+    let mut node = directory();
+    let unit = |dn: &str| block_entry(dn, &[("objectClass", &["organizationalUnit"])]);
+    node.add_ou("ou=links,dc=example,dc=com").unwrap();
+    for number in 0..120 {
+        let target = format!("ou={number},dc=example,dc=com");
+        let alias = [("objectClass", &["alias", "extensibleObject"][..]), ("aliasedObjectName", &[&target])];
+        let aliases = (0..90).map(|own| block_entry(&format!("ou={number}.{own},ou=links,dc=example,dc=com"), &alias));
+        let entries = aliases.chain([unit(&target), unit(&format!("ou=child,{target}"))]).collect();
+        node.run(add_block::prepare(&ADMIN, entries, ExistingMode::Error).unwrap()).unwrap();
+    }
+    let count = |base, scope| found(&node, base, scope, FOLLOWED).unwrap().len();
+    assert_eq!([Scope::OneLevel, Scope::Subordinates].map(|scope| count("ou=links,", scope)), [120, 240]);
+    assert_eq!(["ou=people,", "ou=teams,"].map(|base| count(base, Scope::Subtree)), [3, 4]);
 }
 
 #[test]

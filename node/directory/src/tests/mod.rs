@@ -27,6 +27,7 @@ mod scopes;
 mod search;
 mod session;
 mod snapshot;
+mod sorting;
 mod unique;
 mod walk;
 

@@ -6,9 +6,11 @@
 //!
 //! The last key sent is all that a search needs to continue, on any version and any node. Every
 //! entry is tested again when it is sent.
-//! `search::order` defines the keys, and `list_view` the window.
+//! `search::order` defines the keys, and `list_view` the window. `ranking` spares further
+//! windows of the same list the scans.
 
 mod list_view;
+mod ranking;
 
 use super::order::Order;
 pub use super::order::SortKey;
@@ -24,6 +26,7 @@ use crate::index::ordered;
 use crate::state::view::ReadView;
 use crate::tree::tables::ID2ENTRY;
 use bindery_model::schema::Schema;
+use ranking::Ranker;
 use std::collections::BTreeSet;
 
 /// The memory that a sorter takes without asking. It holds about 200 keys.
@@ -40,6 +43,9 @@ const STRETCH_MAX: u64 = 8192;
 /// in `SPARSEST` is a candidate.
 const SCANNED_MAX: u64 = 1024;
 const SPARSEST: u64 = 8;
+/// A filter without an index has many candidates, but may match few. If a `SPARSEST`th of the
+/// directory has yielded fewer keys than this, one scan is likely to find all others.
+const FEW_KEYS: u64 = 256;
 /// The entries that are handed to the search loop at once.
 const SENT_AT_ONCE: usize = 256;
 
@@ -56,6 +62,9 @@ pub struct Sorter {
     stage: Stage,
     /// The size of the next stretch of the index, or 0 if none is used. `None` before the first.
     stretch: Option<u64>,
+    /// The ids in all stretches so far, and the keys that scans have found.
+    followed: u64,
+    found: u64,
     /// References are sent by the first scan of the first page.
     sends_references: bool,
     list: Option<List>,
@@ -89,6 +98,8 @@ struct List {
     /// The entries that remain to be skipped, and then to be sent.
     skip: u64,
     left: u64,
+    /// Set while the scans yield the whole result of one version, from its beginning.
+    ranker: Option<Ranker>,
 }
 
 /// The smallest keys that a scan has seen.
@@ -158,6 +169,8 @@ impl Sorter {
             },
             stage: Stage::Begin,
             stretch: None,
+            followed: 0,
+            found: 0,
             sends_references: true,
             list: None,
         })
@@ -189,7 +202,7 @@ impl Sorter {
                 OpError::new(OpErrorKind::InappropriateMatching, "the target value does not suit the first sort key")
             })?,
         };
-        self.list = Some(List { view, target, count: 0, smaller: 0, position: None, skip: 0, left: 0 });
+        self.list = Some(List { view, target, count: 0, smaller: 0, position: None, skip: 0, left: 0, ranker: None });
         Ok(())
     }
 
@@ -215,7 +228,10 @@ impl Sorter {
         loop {
             let summary = match &mut self.stage {
                 Stage::Begin => {
-                    self.stage = self.next_scan(view, &request, identity)?;
+                    self.stage = match self.ranked_window(view, &request, identity)? {
+                        Some(ids) => Stage::Scan { within: Some(ids), up_to: None, resume_after: None },
+                        None => self.next_scan(view, &request, identity)?,
+                    };
                     continue;
                 }
                 Stage::Scan { .. } => self.scan(view, &request, identity, check, sink)?,
@@ -238,6 +254,29 @@ impl Sorter {
         Ok(SearchSummary { outcome: SearchOutcome::Done, candidates })
     }
 
+    /// Places a new list view without a scan if it can, and returns the entries of its window.
+    fn ranked_window(
+        &mut self,
+        view: &ReadView,
+        request: &SearchRequest<'_>,
+        identity: &Identity,
+    ) -> Result<Option<IdSet>, OpError> {
+        let Some(list) = self.list.as_mut().filter(|list| list.position.is_none()) else { return Ok(None) };
+        let ranker = Ranker::new(view, request, identity, &self.order);
+        let window = ranker.window(view, &list.view, |id| {
+            let mut is_smaller = false;
+            let collect = &mut |key: &[u8]| is_smaller = key < &list.target[..];
+            let pass = Pass::Keys { within: Some(&IdSet::One(id)), order: &self.order, collect };
+            view.search_pass(request, identity, pass, &mut || Check::Continue, &mut |_| Flow::Continue)?;
+            Ok(is_smaller)
+        })?;
+        match &window {
+            Some((position, ids)) => (list.position, list.left) = (Some(*position), ids.len()),
+            None => list.ranker = Some(ranker),
+        }
+        Ok(window.map(|(_, ids)| ids))
+    }
+
     /// Decides what the next scan covers.
     fn next_scan(
         &mut self,
@@ -253,7 +292,10 @@ impl Sorter {
         let Some((tree, kind)) = self.order.index(view).filter(|_| is_indexed && !must_count) else {
             return Ok(everything);
         };
+        let is_sparse =
+            self.found < FEW_KEYS && self.followed > SCANNED_MAX.max(view.store.records(ID2ENTRY) / SPARSEST);
         let stretch = match self.stretch {
+            _ if is_sparse => 0,
             Some(stretch) => stretch,
             None if is_dense(view, request, identity)? => STRETCH_MIN,
             None => 0,
@@ -278,6 +320,7 @@ impl Sorter {
             }
             true
         })?;
+        self.followed += count;
         Ok(match last.filter(|_| count > 0) {
             Some(last) => Stage::Scan {
                 within: Some(ids.finish()),
@@ -297,7 +340,7 @@ impl Sorter {
         check: &mut dyn FnMut() -> Check,
         sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
     ) -> Result<SearchSummary, OpError> {
-        let Sorter { order, after, keys, stage, sends_references, list, .. } = self;
+        let Sorter { order, after, keys, stage, sends_references, list, found, .. } = self;
         let Stage::Scan { within, up_to, resume_after } = stage else { unreachable!("the caller has matched it") };
         // One key beyond the size limit shows that the limit is exceeded.
         let wanted = request.size_limit.filter(|_| list.is_none()).map_or(usize::MAX, |limit| limit as usize + 1);
@@ -309,11 +352,16 @@ impl Sorter {
             }
             if (after.is_empty() || !is_within(key, after)) && up_to.as_ref().is_none_or(|end| is_within(key, end)) {
                 keys.insert(key, wanted);
+                *found += 1;
             }
         };
         let pass = Pass::Keys { within: within.as_ref(), order, collect: &mut collect };
         let request = SearchRequest { resume_after: *resume_after, page_size: None, ..*request };
-        let mut unsorted = |item: SearchItem<'_>| if *sends_references { sink(item) } else { Flow::Continue };
+        let mut has_references = false;
+        let mut unsorted = |item: SearchItem<'_>| {
+            has_references = true;
+            if *sends_references { sink(item) } else { Flow::Continue }
+        };
         let summary = view.search_pass(&request, identity, pass, check, &mut unsorted)?;
         if keys.is_starved {
             return Err(OpError::new(OpErrorKind::Busy, "other sorted searches have taken the memory; try again"));
@@ -336,6 +384,13 @@ impl Sorter {
                 });
             }
             _ => {}
+        }
+        if let Some(List { ranker, count, .. }) = list {
+            // A ranking has no place for references.
+            ranker.take_if(|own| has_references || !own.began_on(view));
+            if let Some(ranker) = ranker.as_mut().filter(|_| summary.outcome == SearchOutcome::Done) {
+                ranker.extend(view, *count, keys.set.iter().map(|key| id_of(key)));
+            }
         }
         Ok(summary)
     }
