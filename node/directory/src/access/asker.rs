@@ -37,8 +37,8 @@ enum Place {
     Unknown,
     /// They are those of this zone.
     In(Zone),
-    /// Regular expressions add some, since they match this [`TestedName::text`].
-    Matched(Zone, String),
+    /// They have these numbers, and include regular expressions that match this text.
+    Matched(Vec<usize>, String),
 }
 
 /// Computes one client's rights on entries.
@@ -140,7 +140,7 @@ impl<'a, R: Records> Asker<'a, R> {
         }
         let targets = &self.rules.targets;
         let place = parent()?.and_then(|parent| {
-            if !targets.has_patterns() {
+            if targets.patterns.is_none() {
                 return targets.zone_below(parent, rdn).map(Place::In);
             }
             let rdn = rdn()?;
@@ -151,15 +151,14 @@ impl<'a, R: Records> Asker<'a, R> {
 
     /// Returns the place of the entry of `zone` whose DN has these `rdns`.
     fn place<'n>(&self, zone: Zone, rdns: impl IntoIterator<Item = &'n NormRdn>) -> Place {
-        if !self.rules.targets.has_patterns() {
-            return Place::In(zone);
-        }
+        let Some(patterns) = &self.rules.targets.patterns else { return Place::In(zone) };
         let mut text = TEXT.take();
-        let place = match write_matched_text(rdns, self.client.lookup.schema, &mut text) {
-            false => Place::Unknown,
-            true if self.rules.targets.any_pattern_matches(&text) => Place::Matched(zone, text.clone()),
-            true => Place::In(zone),
-        };
+        let place =
+            match write_matched_text(rdns, self.client.lookup.schema, &mut text).then(|| patterns.matching(&text)) {
+                None => Place::Unknown,
+                Some(matched) if matched.is_empty() => Place::In(zone),
+                Some(matched) => Place::Matched(self.rules.targets.rules_with(zone, &matched), text.clone()),
+            };
         if text.capacity() <= KEPT_TEXT_BYTES {
             TEXT.set(text);
         }
@@ -211,9 +210,8 @@ impl<'a, R: Records> Asker<'a, R> {
         let zone = match place {
             Place::In(zone) => zone,
             Place::Unknown => return Ok(Granted::Made(self.made(self.verdicts(subject)?))),
-            Place::Matched(zone, text) => {
-                let numbers = self.rules.targets.matching_in(zone, &text).into_iter();
-                return Ok(Granted::Made(self.made(self.verdicts_of(numbers, subject, &text)?.0)));
+            Place::Matched(numbers, text) => {
+                return Ok(Granted::Made(self.made(self.verdicts_of(numbers.into_iter(), subject, &text)?.0)));
             }
         };
         let numbers = self.rules.targets.rules_in(zone).into_iter();

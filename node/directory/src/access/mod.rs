@@ -4,9 +4,9 @@
 //!   rules.
 //! * `compiled` resolves the rules against a schema. It uses `name`, `covered` and `value` for the
 //!   part after `to`, and `condition`, `peer`, `set` and `template` for the part after `by`.
-//! * `asker` evaluates them for the `identity` of a request. `targets` finds the rules that match
-//!   an entry, `client` tests their conditions, and `table` holds the result. `shared` keeps the
-//!   results that hold for many clients, and `learned` those for one.
+//! * `asker` evaluates them for the `identity` of a request. `targets` and `patterns` find the
+//!   rules that match an entry, `client` tests their conditions, and `table` holds the result.
+//!   `shared` keeps the results that hold for many clients, and `learned` those for one.
 //! * `require` has checks that operations share. `limits` reuses the matching for search limits,
 //!   `mapping` for the names of SASL clients, and `delegation` for proxied authorization.
 //!
@@ -27,6 +27,7 @@ mod limits;
 mod mapping;
 mod name;
 mod parse;
+mod patterns;
 mod peer;
 mod preset;
 mod require;

@@ -1,9 +1,9 @@
 //! Finds the rules whose DN patterns match an entry, without looking at the others.
 
 use super::name::{NameTest, TestedName};
+use super::patterns::Patterns;
 use bindery_model::dn::{NormDn, NormRdn};
 use hashbrown::HashMap;
-use regex::{Regex, RegexSet, RegexSetBuilder};
 
 /// The numbers of the rules, arranged by their DN patterns.
 #[derive(Debug, Clone)]
@@ -12,9 +12,8 @@ pub(super) struct Targets {
     everywhere: Vec<usize>,
     /// The tree of the DNs that rules name. The root comes first.
     nodes: Vec<Node>,
-    patterns: Vec<(usize, Regex)>,
-    /// Matches all `patterns` in one pass. `None` if they are too large for that.
-    together: Option<RegexSet>,
+    /// `None` if no rule has a regular expression.
+    pub(super) patterns: Option<Patterns>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -58,8 +57,8 @@ impl Zone {
 
 impl Targets {
     pub(super) fn new<'a>(names: impl Iterator<Item = Option<&'a NameTest>>) -> Targets {
-        let mut made =
-            Targets { everywhere: Vec::new(), nodes: vec![Node::default()], patterns: Vec::new(), together: None };
+        let mut made = Targets { everywhere: Vec::new(), nodes: vec![Node::default()], patterns: None };
+        let mut patterns = Vec::new();
         for (rule, name) in names.enumerate() {
             match name {
                 None => made.everywhere.push(rule),
@@ -71,15 +70,12 @@ impl Targets {
                     node.own.push(rule);
                     node.descendants.push(rule);
                 }
-                Some(NameTest::Regex(regex)) => made.patterns.push((rule, regex.clone())),
+                Some(NameTest::Regex(regex)) => patterns.push((rule, regex.clone())),
                 // The parser allows levels only in conditions.
                 Some(NameTest::Level(..) | NameTest::Nothing) => {}
             }
         }
-        if made.patterns.len() > 1 {
-            let texts = made.patterns.iter().map(|(_, regex)| regex.as_str());
-            made.together = RegexSetBuilder::new(texts).case_insensitive(true).build().ok();
-        }
+        made.patterns = (!patterns.is_empty()).then(|| Patterns::new(patterns));
         made
     }
 
@@ -101,18 +97,6 @@ impl Targets {
 
     pub(super) fn zones(&self) -> usize {
         self.nodes.len() * Zone::PER_NODE
-    }
-
-    pub(super) fn has_patterns(&self) -> bool {
-        !self.patterns.is_empty()
-    }
-
-    /// Returns whether any regular expression matches this [`TestedName::text`].
-    pub(super) fn any_pattern_matches(&self, text: &str) -> bool {
-        match &self.together {
-            Some(set) => set.is_match(text),
-            None => self.patterns.iter().any(|(_, own)| own.is_match(text)),
-        }
     }
 
     pub(super) fn zone(&self, name: &NormDn) -> Zone {
@@ -157,18 +141,14 @@ impl Targets {
 
     /// Returns the rules that match `name`, in their order.
     pub(super) fn matching(&self, name: &TestedName) -> Vec<usize> {
-        self.matching_in(self.zone(&name.norm), &name.text)
+        let matched = self.patterns.as_ref().map(|own| own.matching(&name.text));
+        self.rules_with(self.zone(&name.norm), &matched.unwrap_or_default())
     }
 
-    /// Works like [`Self::matching`] for the entry of `zone` that has this [`TestedName::text`].
-    pub(super) fn matching_in(&self, zone: Zone, text: &str) -> Vec<usize> {
+    /// Returns the rules of `zone` and those that regular expressions have `matched`, in order.
+    pub(super) fn rules_with(&self, zone: Zone, matched: &[usize]) -> Vec<usize> {
         let mut rules = self.rules_in(zone);
-        match &self.together {
-            Some(set) => rules.extend(set.matches(text).iter().map(|at| self.patterns[at].0)),
-            None => {
-                rules.extend(self.patterns.iter().filter(|(_, own)| own.is_match(text)).map(|(rule, _)| rule));
-            }
-        }
+        rules.extend(matched);
         rules.sort_unstable();
         rules
     }

@@ -6,10 +6,10 @@
 //! because apply uses them too.
 
 use super::name::{expanded, regex, substituted};
+use super::patterns::{each_required, folded};
 use hashbrown::HashMap;
 use regex::Captures;
-use regex_syntax::ast::parse::Parser;
-use regex_syntax::ast::{Ast, LiteralKind};
+use regex_syntax::ast::LiteralKind;
 use std::cell::RefCell;
 
 /// Stands for a capture while a template is analysed. It is a character for private use.
@@ -42,10 +42,13 @@ impl Template {
             required.push(group);
             out.push(MARK);
         });
+        let mut literal_marks = 0;
+        each_required(&marked, |part| {
+            literal_marks += usize::from(part.is_some_and(|own| own.c == MARK && own.kind == LiteralKind::Verbatim));
+        });
         // A capture in any other place could change the structure of the expression, for example
         // by being empty. Flags could make it ignore the spaces in a capture.
-        let are_literal = Parser::new().parse(&marked).is_ok_and(|tree| literal_marks(&tree) == required.len());
-        if !are_literal || text.contains(MARK) || text.contains("(?") {
+        if literal_marks != required.len() || text.contains(MARK) || text.contains("(?") {
             required.clear();
         }
         Template { text: text.to_owned(), required }
@@ -72,16 +75,6 @@ impl Template {
     }
 }
 
-/// Counts the marks that every match must pass. The parser limits the depth of `tree`.
-fn literal_marks(tree: &Ast) -> usize {
-    match tree {
-        Ast::Literal(own) => usize::from(own.c == MARK && own.kind == LiteralKind::Verbatim),
-        Ast::Group(group) => literal_marks(&group.ast),
-        Ast::Concat(parts) => parts.asts.iter().map(literal_marks).sum(),
-        _ => 0,
-    }
-}
-
 /// Returns whether `part` is certainly not in `text`, whatever their case.
 fn lacks(text: &str, part: &str) -> bool {
     if text.is_ascii() && part.is_ascii() {
@@ -91,34 +84,17 @@ fn lacks(text: &str, part: &str) -> bool {
     !folded(text).contains(&folded(part))
 }
 
-/// Gives all letters that a regular expression takes as equal the same form.
-fn folded(text: &str) -> String {
-    text.chars().flat_map(char::to_lowercase).flat_map(char::to_uppercase).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::collection::vec;
     use proptest::prelude::*;
-    use regex_syntax::hir::{ClassUnicode, ClassUnicodeRange};
 
     #[test]
     fn the_usual_templates_require_their_captures() {
         assert_eq!(Template::new("^uid=[^,]+,(ou=a|ou=b),(o=$2),${1}$$").required, [2, 1]);
         for text in ["a|$1", "($1)?", "$1$2*", "[$1]", "(?x)$1", r"\$1", r"\x{e000}$1?"] {
             assert!(Template::new(text).required.is_empty(), "{text}");
-        }
-    }
-
-    #[test]
-    fn letters_that_match_each_other_are_folded_alike() {
-        for letter in '\0'..='\u{1ffff}' {
-            let mut equal = ClassUnicode::new([ClassUnicodeRange::new(letter, letter)]);
-            equal.case_fold_simple();
-            for other in equal.iter().flat_map(|range| range.start()..=range.end()) {
-                assert_eq!(folded(&other.to_string()), folded(&letter.to_string()));
-            }
         }
     }
 
