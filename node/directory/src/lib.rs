@@ -48,7 +48,6 @@ pub use command::{LOCKS_LEVEL, PROTOCOL_LEVEL};
 pub use directory::{Directory, DirectoryOptions, SnapshotWriter};
 pub use error::{BundleError, DirectoryError, OpError, OpErrorKind};
 pub use pace::yield_cpu;
-pub use search::alias::Deref;
 pub use search::emit::{Dereferenced, SearchItem};
 pub use search::explain_access::AccessExplanation;
 pub use search::exposure::Exposure;
@@ -56,7 +55,9 @@ pub use search::feed::{Feed, Update};
 pub use search::history::HistoryExtent;
 pub use search::lookup::{BindBuffers, BindTarget};
 pub use search::plan;
-pub use search::request::{Check, Dereference, Extras, Flow, PlanMemo, SearchOutcome, SearchRequest, SearchSummary};
+pub use search::request::{
+    Check, Deref, Dereference, Extras, Flow, PlanMemo, SearchOutcome, SearchRequest, SearchSummary,
+};
 pub use search::root_dse::ServerAttributes;
 pub use search::selection::Selection;
 pub use search::sort::{ListPosition, ListTarget, ListView, SortKey, Sorter};

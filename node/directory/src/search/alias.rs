@@ -3,8 +3,10 @@
 //! Aliases below the base are found through the `objectClass` index. Without that index, only
 //! aliases in the base DN are followed.
 
+use super::alias_memo::{AliasMemo, AliasWalk};
 use super::candidate::Parent;
 use super::plan::Node;
+use super::request::{Check, SearchOutcome, SearchRequest};
 use super::strategy::{self, Candidates, Walk};
 use crate::access::{Asker, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
@@ -19,24 +21,21 @@ use crate::tree::records::Published;
 use crate::tree::scope::{self, SUBTREE_LISTED, Scope};
 use crate::tree::tables::ROOT_ID;
 use std::collections::BTreeSet;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Which aliases a search follows.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Deref {
-    /// Follow aliases while resolving the base DN.
-    pub base: bool,
-    /// Follow aliases below the base, and search their targets instead.
-    pub below: bool,
-}
-
 /// The maximum number of aliases to follow while resolving one DN.
 const HOPS_MAX: usize = 8;
-/// The maximum numbers of aliases that a search follows, and tests for its scope. Each takes a few
-/// tenths of a second, during which the search cannot yield.
-const FOLLOWED_MAX: usize = 100_000;
+/// The aliases that a search may follow. This bounds the ids that it holds.
+const FOLLOWED_MAX: u64 = 100_000;
+/// The aliases that a search may test for its scope. That takes up to a second, and cannot yield.
 const EXAMINED_MAX: u64 = 1 << 20;
+/// The aliases between two calls of the caller's check, about 0.2 ms of work.
+const FOLLOWED_AT_ONCE: usize = 64;
+/// A search with more targets keeps them when the directory changes. Following its aliases again
+/// would take longer than sending a page.
+const FOLLOWED_AGAIN_MAX: u64 = 1_000;
 
 impl Beyond {
     pub(crate) fn contains(&self, id: u64, parent: &Parent<'_>) -> Result<bool, DirectoryError> {
@@ -138,51 +137,80 @@ impl ReadView {
         Ok((asker.on_id(id)?.entry != Rights::NONE).then_some(target))
     }
 
-    /// Returns the targets of the aliases in scope, or `None` if there are none.
+    /// Returns the targets of the aliases in scope, or `None` if there are none. Breaks off if
+    /// `check` says so, and later continues from the request's memo.
     pub(crate) fn beyond(
         &self,
+        request: &SearchRequest<'_>,
         base: u64,
-        scope: Scope,
         asker: &Asker<'_, Published>,
-    ) -> Result<Option<Arc<Beyond>>, OpError> {
-        let Some(aliases @ Special { ids: Some(ids), .. }) = self.aliases()? else { return Ok(None) };
+        check: &mut dyn FnMut() -> Check,
+    ) -> Result<ControlFlow<SearchOutcome, Option<Arc<Beyond>>>, OpError> {
+        let Some(aliases @ Special { ids: Some(ids), .. }) = self.aliases()? else { return Ok(Continue(None)) };
         if !self.above_aliases(ids)?.contains(base) {
-            return Ok(None);
+            return Ok(Continue(None));
         }
-        // Every slice and every page of a search asks again.
-        let (cache, key) = (&self.caches.readers.aliased, (self.reader(asker.identity()), base, scope));
-        let kept = match cache.find(|own| own.key == key) {
-            Some(known) => known,
-            None => cache.keep(key, Arc::new(self.find_beyond((aliases, ids), (base, scope), asker)?)),
+        let (cache, key) = (&self.caches.readers.aliased, (self.reader(asker.identity()), base, request.scope));
+        let remember = |state| request.memo.map(|memo| memo.keep_aliases(base, state));
+        let beyond = match (cache.find(|own| own.key == key), request.memo.and_then(|memo| memo.take_aliases(base))) {
+            (Some(known), _) => known.ids.clone(),
+            (None, Some(AliasMemo::Done(earlier))) => earlier,
+            (None, begun) => {
+                let mut walk = match begun {
+                    Some(AliasMemo::Begun(walk)) => walk,
+                    _ => Box::new(AliasWalk::new(self.serial, (base, request.scope))),
+                };
+                while !self.advance(&mut walk, (aliases, ids), asker)? {
+                    match check() {
+                        Check::TimeUp => return Ok(Break(SearchOutcome::TimeLimit)),
+                        Check::Pause if request.memo.is_some() => {
+                            remember(AliasMemo::Begun(walk));
+                            return Ok(Break(SearchOutcome::Paused { next: request.resume_after.unwrap_or(0) }));
+                        }
+                        _ => {}
+                    }
+                }
+                let found = Arc::new(Beyond { targets: walk.targets.finish(), subtrees: walk.subtrees.finish() });
+                if walk.version == self.serial {
+                    cache.keep(key, found.clone());
+                }
+                found
+            }
         };
-        Ok((!kept.ids.targets.is_empty()).then(|| kept.ids.clone()))
+        if beyond.targets.len() > FOLLOWED_AGAIN_MAX {
+            remember(AliasMemo::Done(beyond.clone()));
+        }
+        Ok(Continue((!beyond.targets.is_empty()).then_some(beyond)))
     }
 
-    /// Follows the aliases in `scope` and in the subtrees that they add. Ignores dangling ones.
-    fn find_beyond(
+    /// Follows the next few aliases, and ignores dangling ones. Returns whether the walk is over.
+    fn advance(
         &self,
+        walk: &mut AliasWalk,
         (aliases, ids): (&Special, &IdSet),
-        scope: (u64, Scope),
         asker: &Asker<'_, Published>,
-    ) -> Result<Beyond, OpError> {
-        let (mut targets, mut subtrees, mut followed) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-        let (mut open, mut examined) = (vec![scope], 0);
-        while let Some((root, scope)) = open.pop() {
-            for id in self.aliases_below(ids, (root, scope), &mut examined)?.iter_from(0) {
-                if !followed.insert(id) {
-                    continue;
-                }
-                if followed.len() > FOLLOWED_MAX {
+    ) -> Result<bool, OpError> {
+        for _ in 0..FOLLOWED_AT_ONCE {
+            let Some(id) = walk.current.next_at_or_after(walk.next) else {
+                let Some(scope) = walk.open.pop() else { return Ok(true) };
+                walk.current = self.aliases_below(ids, scope, &mut walk.examined)?.and_not(&walk.seen);
+                (walk.seen, walk.next) = (walk.seen.or(&walk.current), 0);
+                if walk.seen.len() > FOLLOWED_MAX {
                     return Err(too_many(format!("more than {FOLLOWED_MAX} aliases are in scope")));
                 }
-                let Some(target) = self.stands_for(aliases, id, asker)? else { continue };
-                targets.push(target);
-                if scope != Scope::OneLevel && dit::children(&self.store, target)? > 0 && subtrees.insert(target) {
-                    open.push((target, Scope::Subtree));
+                continue;
+            };
+            walk.next = id + 1;
+            let Some(target) = self.stands_for(aliases, id, asker)? else { continue };
+            walk.targets.add_id(target);
+            if walk.descends && dit::children(&self.store, target)? > 0 {
+                walk.subtrees.add_id(target);
+                if self.above_aliases(ids)?.contains(target) && walk.opened.insert(target) {
+                    walk.open.push((target, Scope::Subtree));
                 }
             }
         }
-        Ok(Beyond { targets: IdSet::from_unsorted(targets), subtrees: IdSet::from_sorted(Vec::from_iter(subtrees)) })
+        Ok(false)
     }
 
     /// Returns those of `aliases` that are in `scope` of `root`, not counting `root` itself.
@@ -192,9 +220,6 @@ impl ReadView {
         (root, scope): (u64, Scope),
         examined: &mut u64,
     ) -> Result<IdSet, OpError> {
-        if !self.above_aliases(aliases)?.contains(root) {
-            return Ok(IdSet::Empty);
-        }
         let below = if scope == Scope::OneLevel { Below::Children(root) } else { Below::Descendants(root) };
         let listed = self.caches.scopes.list(&self.store, below, aliases.len())?;
         *examined += listed.as_ref().map_or(u64::MAX, IdSet::len).min(aliases.len());

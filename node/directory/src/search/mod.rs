@@ -5,7 +5,7 @@
 //! `candidate` evaluates the filter on each entry, and `emit` encodes the attributes in the
 //! `selection`. The other modules are:
 //!
-//! * `special`, `alias` and `referral`, for entries that change the course of a search.
+//! * `special`, `alias`, `alias_memo` and `referral`, for entries that redirect a search.
 //! * `root_dse`, for entries that are not stored.
 //! * `spelling`, which gives DNs and object classes one form in answers.
 //! * `lookup`, `compare`, `account` and `assertion`, which read single entries.
@@ -17,6 +17,7 @@
 
 pub(crate) mod account;
 pub(crate) mod alias;
+mod alias_memo;
 pub(crate) mod assertion;
 mod authorize;
 pub(crate) mod candidate;

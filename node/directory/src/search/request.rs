@@ -1,6 +1,6 @@
 //! The request, the callbacks and the outcome of a search.
 
-use super::alias::Deref;
+use super::alias_memo::AliasMemo;
 use crate::access::Asker;
 use crate::error::DirectoryError;
 use crate::groups::{Closures, Groups};
@@ -55,6 +55,15 @@ impl SearchRequest<'_> {
     pub(super) fn first_id(&self) -> u64 {
         self.resume_after.map_or(0, |id| id.saturating_add(1))
     }
+}
+
+/// Which aliases a search follows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Deref {
+    /// Follow aliases while resolving the base DN.
+    pub base: bool,
+    /// Follow aliases below the base, and search their targets instead.
+    pub below: bool,
 }
 
 /// An attribute to follow, and the attributes to return of the entries that it names.
@@ -162,6 +171,8 @@ pub struct PlanMemo {
     /// The members of the groups that the filter names.
     members: Mutex<BTreeMap<(Vec<u8>, bool), Members>>,
     closures: Closures,
+    /// With the id of the base. An entry can thus stay in scope after its alias has gone.
+    aliases: Mutex<Option<(u64, AliasMemo)>>,
     long: Option<Box<Mutex<Long>>>,
 }
 
@@ -219,6 +230,14 @@ impl PlanMemo {
             *candidates = Some(find()?);
         }
         Ok(candidates.clone())
+    }
+
+    pub(super) fn keep_aliases(&self, base: u64, memo: AliasMemo) {
+        *self.aliases.lock() = Some((base, memo));
+    }
+
+    pub(super) fn take_aliases(&self, base: u64) -> Option<AliasMemo> {
+        self.aliases.lock().take().filter(|(own, _)| *own == base).map(|(_, memo)| memo)
     }
 
     pub(super) fn get_or_find(

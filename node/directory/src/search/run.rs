@@ -31,6 +31,7 @@ use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Assertion, ResolvedFilter, Tri};
 use std::cell::{Cell, OnceCell};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// The number of candidates between two calls of the caller's check, tens of microseconds of work.
@@ -93,7 +94,11 @@ impl ReadView {
         let matcher = kept.as_deref().unwrap_or_else(|| resolved.get_or_init(resolve));
         let is_everything = request.scope == Scope::Subtree && single_suffix;
         let goes_beyond = request.aliases.below && request.scope != Scope::Base && !is_everything;
-        let beyond = if goes_beyond { self.beyond(base, request.scope, &asker)? } else { None };
+        let beyond = match goes_beyond.then(|| self.beyond(request, base, &asker, check)).transpose()? {
+            Some(ControlFlow::Break(outcome)) => return Ok(outcome.into()),
+            Some(ControlFlow::Continue(beyond)) => beyond,
+            None => None,
+        };
         let (candidates, listed, keys) = match pass {
             Pass::Listed(ids) => (Some(Candidates::untested(Walk::All)), Some(ids), None),
             Pass::Keys { within, order, collect } => {

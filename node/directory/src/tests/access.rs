@@ -9,9 +9,8 @@ use crate::change::op::delete::{self, DeleteRequest};
 use crate::change::op::modify_dn::{self, ModifyDnRequest};
 use crate::command::{ChangeKind, Command, ExistingMode, FeatureRaise, Operation, PROTOCOL_LEVEL, SetSetting};
 use crate::error::{OpError, OpErrorKind};
-use crate::search::alias::Deref;
 use crate::search::emit::SearchItem;
-use crate::search::request::{Check, Flow, SearchRequest};
+use crate::search::request::{Check, Deref, Flow, SearchRequest};
 use crate::tree::scope::Scope;
 use bindery_model::filter::Filter;
 

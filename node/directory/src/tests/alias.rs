@@ -4,8 +4,8 @@ use super::access::set_rules;
 use super::search::Ask;
 use super::*;
 use crate::change::op::index_change;
-use crate::search::alias::Deref;
-use crate::search::request::SearchOutcome;
+use crate::search::emit::SearchItem;
+use crate::search::request::{Check, Deref, Flow, PlanMemo, SearchOutcome};
 use crate::tree::scope::Scope;
 
 const FOLLOWED: Deref = Deref { base: true, below: true };
@@ -129,6 +129,40 @@ fn thousands_of_aliases_are_followed() {
     let count = |base, scope| found(&node, base, scope, FOLLOWED).unwrap().len();
     assert_eq!([Scope::OneLevel, Scope::Subordinates].map(|scope| count("ou=links,", scope)), [120, 240]);
     assert_eq!(["ou=people,", "ou=teams,"].map(|base| count(base, Scope::Subtree)), [3, 4]);
+}
+
+#[test]
+fn following_many_aliases_yields_and_is_not_repeated_for_each_page() {
+    let mut node = directory();
+    let base = "ou=empty,dc=example,dc=com";
+    let pair = |number| {
+        let target = format!("ou={number},dc=example,dc=com");
+        let alias = [("objectClass", &["alias", "extensibleObject"][..]), ("aliasedObjectName", &[&target])];
+        [
+            block_entry(&target, &[("objectClass", &["organizationalUnit"])]),
+            block_entry(&format!("ou={number},{base}"), &alias),
+        ]
+    };
+    for first in [0, 400, 800] {
+        let entries = (first..first + 400).flat_map(pair).collect();
+        node.run(add_block::prepare(&ADMIN, entries, ExistingMode::Error).unwrap()).unwrap();
+    }
+    let (memo, mut sent, mut idle_slices) = (PlanMemo::default(), 0, 0);
+    let mut ask = Ask { base, scope: Scope::OneLevel, aliases: FOLLOWED, memo: Some(&memo), ..Ask::default() };
+    for slice in 0..60 {
+        let mut sink = |_: SearchItem<'_>| {
+            sent += 1;
+            Flow::Continue
+        };
+        let summary = ask.with_request(|own| node.view().search(own, &ADMIN, &mut || Check::Pause, &mut sink)).unwrap();
+        let SearchOutcome::Paused { next } = summary.outcome else { break };
+        (ask.resume_after, idle_slices) = (Some(next), idle_slices + u64::from(summary.candidates == 0));
+        // Other searches must not get the targets of this one, which include deleted aliases.
+        assert_eq!(found(&node, "ou=empty,", Scope::OneLevel, FOLLOWED).unwrap().len(), 1_200 - slice);
+        node.delete(&format!("ou={slice},{base}")).unwrap();
+    }
+    assert_eq!(sent, 1_200);
+    assert!((10..25).contains(&idle_slices), "{idle_slices}");
 }
 
 #[test]

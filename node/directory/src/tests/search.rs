@@ -4,9 +4,8 @@ use super::*;
 use crate::change::op::add_block;
 use crate::change::op::index_change;
 use crate::command::ChangeKind::{Add, Delete};
-use crate::search::alias::Deref;
 use crate::search::emit::SearchItem;
-use crate::search::request::{Check, Flow, PlanMemo, SearchOutcome, SearchRequest};
+use crate::search::request::{Check, Deref, Flow, PlanMemo, SearchOutcome, SearchRequest};
 use crate::tree::scope::Scope;
 use bindery_model::filter::Filter;
 

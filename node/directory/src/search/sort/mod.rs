@@ -292,8 +292,11 @@ impl Sorter {
         let Some((tree, kind)) = self.order.index(view).filter(|_| is_indexed && !must_count) else {
             return Ok(everything);
         };
-        let is_sparse =
-            self.found < FEW_KEYS && self.followed > SCANNED_MAX.max(view.store.records(ID2ENTRY) / SPARSEST);
+        let limits = [request.size_limit, request.page_size.map(u64::from)];
+        let is_sparse = self.followed > SCANNED_MAX.max(view.store.records(ID2ENTRY) / SPARSEST)
+            && self.found < FEW_KEYS
+            // At this pace, the index would reach none of the limits soon.
+            && limits.into_iter().flatten().all(|left| left > 4 * self.found);
         let stretch = match self.stretch {
             _ if is_sparse => 0,
             Some(stretch) => stretch,
