@@ -24,7 +24,7 @@ mod ranges;
 mod relations;
 mod rename;
 mod scopes;
-mod search;
+pub mod search;
 mod session;
 mod snapshot;
 mod sorting;

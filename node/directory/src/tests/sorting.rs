@@ -125,9 +125,12 @@ fn a_list_view_depends_on_the_client_the_search_and_the_version() {
 
 #[test]
 fn a_sort_leaves_the_index_if_few_entries_match() {
-    let node = directory(5_000);
+    let node = directory(6_500);
     let ask = Ask { filter: "(carLicense=*00)", ..people() };
     let found = window(&[node.view()], &ask, "sn", None);
-    assert_eq!(found.dns, Vec::from_iter((0..5_000).step_by(100).map(dn)));
-    assert!(found.examined < 7_500, "{}", found.examined);
+    assert_eq!(found.dns, Vec::from_iter((0..6_500).step_by(100).map(dn)));
+    assert!(found.examined < 9_000, "{}", found.examined);
+    // The matches sort late, and are too many for one scan.
+    let late = window(&[node.view()], &Ask { filter: "(!(|(carLicense=00*)(carLicense=01*)))", ..ask }, "sn", None);
+    assert_eq!(late.dns, Vec::from_iter((2_000..6_500).map(dn).chain(["dc=example,dc=com".to_owned()])));
 }

@@ -33,7 +33,7 @@ pub const MAX_NODES: usize = 16_384;
 pub const MAX_STRING_BYTES: usize = 1 << 20;
 
 /// A filter as the client sent it. Descriptions and assertion values are uninterpreted bytes.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Filter {
     /// True if empty (RFC 4526).
     And(Vec<Filter>),

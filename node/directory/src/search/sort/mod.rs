@@ -298,7 +298,8 @@ impl Sorter {
             // At this pace, the index would reach none of the limits soon.
             && limits.into_iter().flatten().all(|left| left > 4 * self.found);
         let stretch = match self.stretch {
-            _ if is_sparse => 0,
+            // If this scan finds many keys after all, the next one uses the index again.
+            _ if is_sparse => return Ok(everything),
             Some(stretch) => stretch,
             None if is_dense(view, request, identity)? => STRETCH_MIN,
             None => 0,

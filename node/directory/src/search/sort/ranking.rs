@@ -12,9 +12,24 @@ use crate::search::order::Order;
 use crate::search::request::SearchRequest;
 use crate::state::reader_cache::{Ranking, RankingKey};
 use crate::state::view::ReadView;
+use std::hash::{Hash, Hasher};
 
 /// More ids would not fit into the cache.
 const RANKED_MAX: usize = BYTES_MAX / size_of::<u64>();
+
+/// Anonymous clients share their rankings, so none of them may be able to cause a collision.
+#[derive(Default)]
+struct Digest(blake3::Hasher);
+
+impl Hasher for Digest {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0.finalize().as_bytes().first_chunk().map_or(0, |head| u64::from_le_bytes(*head))
+    }
+}
 
 /// One request's access to the ranking of its search.
 pub(super) struct Ranker {
@@ -26,8 +41,10 @@ pub(super) struct Ranker {
 impl Ranker {
     pub(super) fn new(view: &ReadView, request: &SearchRequest<'_>, identity: &Identity, order: &Order) -> Ranker {
         let SearchRequest { base, scope, filter, manage_dsa_it, aliases, subentries, .. } = request;
-        let search = format!("{:?}{filter}", (base, scope, manage_dsa_it, aliases, subentries, order));
-        Ranker { key: (view.reader(identity), blake3::hash(search.as_bytes())), sorted: 0 }
+        let mut digest = Digest::default();
+        // Not the filter's text: a malformed filter can have that of another.
+        (filter, format!("{:?}", (base, scope, manage_dsa_it, aliases, subentries, order))).hash(&mut digest);
+        Ranker { key: (view.reader(identity), digest.0.finalize()), sorted: 0 }
     }
 
     /// Returns whether the request is still on the version on which it began.
@@ -70,5 +87,25 @@ impl Ranker {
             let leading = known[..before].iter().copied().chain(ids).take(RANKED_MAX).collect();
             cache.keep(self.key.clone(), Ranking { count, leading });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::search::order::SortKey;
+    use crate::tests::search::Ask;
+    use crate::tests::{ADMIN, Node};
+    use bindery_model::filter::Filter;
+
+    #[test]
+    fn filters_with_the_same_text_share_no_ranking() {
+        let node = Node::new();
+        let order = Order::new(&[SortKey { attribute: "sn".into(), rule: None, reverse: false }], node.view().schema())
+            .unwrap();
+        let malformed = Filter::Equality { description: "uidNumber>".into(), value: "1".into() };
+        let key = |request: &SearchRequest<'_>| Ranker::new(&node.view(), request, &ADMIN, &order).key.1;
+        let ask = Ask { filter: &malformed.to_string(), ..Ask::default() };
+        ask.with_request(|own| assert_ne!(key(own), key(&SearchRequest { filter: &malformed, ..*own })));
     }
 }
