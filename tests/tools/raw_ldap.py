@@ -28,8 +28,8 @@ def bind(dn: str, password: str) -> bytes:
     return element(0x60, b"\x02\x01\x03", text(dn), text(password, 0x80))
 
 
-def search(base: str, scope: int, condition: bytes, *names: str, size_limit: int = 0) -> bytes:
-    options = bytes([0x0A, 1, scope, 0x0A, 1, 0, 0x02, 1, size_limit, 0x02, 1, 0, 0x01, 1, 0])
+def search(base: str, scope: int, condition: bytes, *names: str, size_limit: int = 0, aliases: int = 0) -> bytes:
+    options = bytes([0x0A, 1, scope, 0x0A, 1, aliases, 0x02, 1, size_limit, 0x02, 1, 0, 0x01, 1, 0])
     return element(0x63, text(base), options, condition, element(0x30, *map(text, names)))
 
 
@@ -57,6 +57,10 @@ def equal(name: str, value: str) -> bytes:
     return element(0xA3, text(name), text(value))
 
 
+def matches(name: str, rule: str, value: str) -> bytes:
+    return element(0xA9, text(rule, 0x81), text(name, 0x82), text(value, 0x83))
+
+
 def begins_with(name: str, prefix: str) -> bytes:
     return element(0xA4, text(name), element(0x30, text(prefix, 0x80)))
 
@@ -75,6 +79,27 @@ def any_of(*conditions: bytes) -> bytes:
 
 def present(name: str) -> bytes:
     return text(name, 0x87)
+
+
+def control(oid: str, *fields: bytes) -> bytes:
+    return element(0x30, text(oid), element(0x04, element(0x30, *fields)))
+
+
+def sorted_by(name: str) -> bytes:
+    return control("1.2.840.113556.1.4.473", element(0x30, text(name), text("caseIgnoreOrderingMatch", 0x80)))
+
+
+def list_view(value: str, after: int, context: bytes = b"") -> bytes:
+    """`context` is the whole element from an earlier response."""
+    return control("2.16.840.1.113730.3.4.9", bytes([0x02, 1, 0, 0x02, 1, after]), text(value, 0x81), context)
+
+
+def dereference(name: str, *wanted: str) -> bytes:
+    return control("1.3.6.1.4.1.4203.666.5.16", element(0x30, text(name), element(0x30, *map(text, wanted))))
+
+
+def with_controls(request: bytes, *controls: bytes) -> bytes:
+    return request + element(0xA0, *controls)
 
 
 def message(request: bytes) -> bytes:

@@ -52,5 +52,5 @@ def send(number: signal.Signals, *processes: subprocess.Popen[bytes]) -> None:
 def rate_of(generator: subprocess.Popen[bytes]) -> float:
     output, errors = generator.communicate()
     if generator.returncode:
-        raise Broken(f"{generator.args!r} has failed: {(output + errors).decode()}")
+        raise Broken(f"{generator.args!r} has status {generator.returncode}: {(output + errors).decode()}")
     return float(bench_outcomes(output.decode())[0]["rate_per_s"])
