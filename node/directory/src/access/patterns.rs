@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 pub(super) struct Patterns {
     /// Each with the number of its rule.
     all: Vec<(usize, Regex)>,
-    pieces: AhoCorasick,
+    /// `None` if they exceed the limits of the automaton. All expressions are then among `others`.
+    pieces: Option<AhoCorasick>,
     /// The positions in `all` of the expressions that need each piece, and that need none.
     by_piece: Vec<Vec<usize>>,
     others: Vec<usize>,
@@ -37,8 +38,10 @@ impl Patterns {
         }
         // A full table of transitions would take hundreds of bytes for each character.
         let kind = Some(AhoCorasickKind::ContiguousNFA);
-        let pieces = AhoCorasick::builder().kind(kind).ascii_case_insensitive(true).build(by_piece.keys());
-        let pieces = pieces.expect("a log entry is far too short for the limits of the automaton");
+        let pieces = AhoCorasick::builder().kind(kind).ascii_case_insensitive(true).build(by_piece.keys()).ok();
+        if pieces.is_none() {
+            others = (0..all.len()).collect();
+        }
         Patterns { all, pieces, by_piece: by_piece.into_values().collect(), others }
     }
 
@@ -46,9 +49,11 @@ impl Patterns {
     pub(super) fn matching(&self, text: &str) -> Vec<usize> {
         let searched = if text.is_ascii() { Cow::Borrowed(text) } else { Cow::Owned(folded(text)) };
         let mut found = SmallVec::<[usize; 8]>::new();
-        for piece in self.pieces.find_overlapping_iter(&*searched).map(|own| own.pattern().as_usize()) {
-            if let Err(at) = found.binary_search(&piece) {
-                found.insert(at, piece);
+        if let Some(pieces) = &self.pieces {
+            for piece in pieces.find_overlapping_iter(&*searched).map(|own| own.pattern().as_usize()) {
+                if let Err(at) = found.binary_search(&piece) {
+                    found.insert(at, piece);
+                }
             }
         }
         let possible = found.iter().flat_map(|piece| &self.by_piece[*piece]).chain(&self.others);
