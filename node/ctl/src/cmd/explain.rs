@@ -65,7 +65,8 @@ pub(crate) async fn run(args: ExplainArgs) -> Result<(), CtlError> {
         Scope::Sub => "sub",
         Scope::Children => "children",
     };
-    let ask = ExplainRequest { base: args.base, filter: args.filter, scope: scope.to_owned(), as_dn: args.as_dn };
+    let ask =
+        ExplainRequest { base: args.base, filter: args.filter.clone(), scope: scope.to_owned(), as_dn: args.as_dn };
     let mut connection = args.connect.connect().await?;
     let reply = connection.read(ask, Client::explain).await?;
     match args.format.output {
@@ -76,7 +77,7 @@ pub(crate) async fn run(args: ExplainArgs) -> Result<(), CtlError> {
                 table.add_row(row(step));
             }
             output::print_table(&table)?;
-            output::line(&format!("\n{}", summary(&reply)))
+            output::line(&format!("\n{}", summary(&reply, &args.filter)))
         }
     }
 }
@@ -103,11 +104,16 @@ fn row(step: &PlanStep) -> Vec<String> {
     vec![format!("{:pad$}{}", "", step.what, pad = step.depth as usize * 2), entries, exact.to_owned()]
 }
 
-fn summary(reply: &ExplainReply) -> String {
+fn summary(reply: &ExplainReply, filter: &str) -> String {
     let test = if reply.tested { " and tests each against the filter" } else { "" };
     match reply.candidates {
         Some(candidates) => {
             format!("the search reads {}{test}", output::counted(candidates, "entry", "entries"))
+        }
+        None if reply.tested && filter.trim_start().starts_with("(!") => {
+            "the search reads the whole directory and tests each entry; no index serves a negation alone, so combine \
+             it with an indexed item, as in (&(objectClass=person)(!(ATTR=VALUE)))"
+                .to_owned()
         }
         None if reply.tested => {
             "the search reads the whole directory and tests each entry; an index on the filter's attributes would help \
@@ -131,6 +137,14 @@ mod tests {
             "{\"plan\":[{\"depth\":0,\"what\":\"cn eq `x`\",\"entries\":3,\"at_least\":false,\"exact\":true}],\
              \"candidates\":3,\"tested\":false}"
         );
-        assert_eq!(summary(&reply), "the search reads 3 entries");
+        assert_eq!(summary(&reply, "(cn=x)"), "the search reads 3 entries");
+    }
+
+    #[test]
+    fn no_index_is_advised_for_a_negation() {
+        let scan = ExplainReply { tested: true, ..ExplainReply::default() };
+        let advised =
+            ["(cn=x)", "(&(cn=x)(!(sn=y)))", "(!(cn=x))"].map(|own| summary(&scan, own).contains("index add"));
+        assert_eq!(advised, [true, true, false]);
     }
 }
