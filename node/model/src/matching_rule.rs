@@ -6,7 +6,7 @@
 use crate::syntax::Syntax;
 
 /// A matching rule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MatchingRule {
     /// `objectIdentifierMatch`, 2.5.13.0.
     ObjectIdentifierMatch,

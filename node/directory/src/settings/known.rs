@@ -10,7 +10,7 @@ use super::relations::{IdRange, Reference};
 use crate::access::{self, AccessRules, Mapping, Preset};
 use crate::error::{OpError, OpErrorKind};
 use crate::groups::GroupRules;
-use bindery_model::dn::Dn;
+use bindery_model::dn::{Dn, NormDn};
 use bindery_model::password::Scheme;
 use bindery_model::schema::Schema;
 use std::collections::BTreeSet;
@@ -336,7 +336,7 @@ impl KnownSetting {
                 });
             }
             Syntax::Word => (value.split_whitespace().count() == 1).then(|| value.trim().to_owned()),
-            Syntax::Dn => Dn::parse(value).and_then(|dn| dn.normalize(schema)).is_ok().then(|| value.to_owned()),
+            Syntax::Dn => NormDn::parse(value, schema).map(|_| value.to_owned()),
             Syntax::Limit => {
                 limit(value).map(|limit| limit.map_or_else(|| UNLIMITED.to_owned(), |limit| limit.to_string()))
             }

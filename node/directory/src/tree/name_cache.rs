@@ -10,7 +10,7 @@
 use super::dit::DEPTH_MAX;
 use super::tables::{self, ID2ENTRY, ROOT_ID};
 use crate::error::DirectoryError;
-use bindery_model::dn::{Dn, NormDn};
+use bindery_model::dn::NormDn;
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::schema::Schema;
 use bindery_store::View;
@@ -57,7 +57,7 @@ pub struct Ancestry {
 impl Ancestry {
     /// Returns the normalised DN, or `None` if moves have made the DN too long.
     pub fn norm(&self, schema: &Schema) -> Option<&NormDn> {
-        self.norm.get_or_init(|| Dn::parse(&self.dn).and_then(|dn| dn.normalize(schema)).ok()).as_ref()
+        self.norm.get_or_init(|| NormDn::parse(&self.dn, schema)).as_ref()
     }
 
     fn bytes(&self) -> usize {

@@ -1,6 +1,6 @@
 //! The value of `subtreeSpecification` (RFC 3672, 2.1), which selects the entries of a subentry.
 
-use bindery_model::dn::{Dn, NormDn};
+use bindery_model::dn::NormDn;
 use bindery_model::filter::{EntryValues, Filter, ResolvedFilter, Tri};
 use bindery_model::schema::Schema;
 
@@ -91,9 +91,8 @@ impl SubtreeSpecification {
             }
             Some(())
         })?;
-        let below = |above: &NormDn, text: &str| {
-            NormDn::from_key(&[above.key(), Dn::parse(text).and_then(|dn| dn.normalize(schema)).ok()?.key()].concat())
-        };
+        let below =
+            |above: &NormDn, text: &str| NormDn::from_key(&[above.key(), NormDn::parse(text, schema)?.key()].concat());
         let base = below(parent, &base)?;
         let exclusions =
             chops.iter().map(|(name, after)| Some((below(&base, name)?, *after))).collect::<Option<_>>()?;
@@ -116,7 +115,7 @@ mod tests {
     /// Returns for `o=x`, its child and its grandchild, all persons, whether `text` selects them.
     fn selected(text: &str) -> Option<[bool; 3]> {
         let schema = Schema::shipped();
-        let names = ["o=x", "ou=a,o=x", "cn=b,ou=a,o=x"].map(|dn| Dn::parse(dn).unwrap().normalize(&schema).unwrap());
+        let names = ["o=x", "ou=a,o=x", "cn=b,ou=a,o=x"].map(|dn| NormDn::parse(dn, &schema).unwrap());
         let mut entry = Entry::new();
         entry.push(AttributeDescription::parse(b"objectClass", &schema).unwrap(), b"person".to_vec());
         let specification = SubtreeSpecification::parse(text, &names[0], &schema)?;

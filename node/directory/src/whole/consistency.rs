@@ -18,7 +18,7 @@ use crate::tree::naming_context;
 use crate::tree::out_of_line;
 use crate::tree::stored;
 use crate::tree::tables::{self, DN, ID2ENTRY, PARENT, ROOT_ID, VALUES};
-use bindery_model::dn::Dn;
+use bindery_model::dn::NormDn;
 use bindery_model::entry::Entry;
 use bindery_model::entry_codec::StoredEntry;
 use bindery_store::Store;
@@ -359,7 +359,7 @@ fn complete(view: &ReadView) -> impl Iterator<Item = &Index> {
 
 /// Returns the entry's key in the `DN` tree, or `None` if its RDN is invalid.
 fn name_key(view: &ReadView, stored: &StoredEntry<'_>) -> Option<Vec<u8>> {
-    let norm = Dn::parse(stored.rdn()).ok()?.normalize(&view.config.schema).ok()?;
+    let norm = NormDn::parse(stored.rdn(), &view.config.schema)?;
     let rdn = match stored.parent() {
         ROOT_ID => naming_context::suffix_rdn_key(&norm).into_vec(),
         _ => norm.rdns().first()?.as_bytes().to_vec(),

@@ -1,7 +1,7 @@
 //! Three-valued evaluation of a resolved filter against an entry (RFC 4511 4.5.1.7).
 
 use super::{Assertion, AttributeTest, ResolvedFilter};
-use crate::dn::Dn;
+use crate::dn::NormDn;
 use crate::entry::Entry;
 use crate::entry_codec::StoredEntry;
 use crate::matching::{MatchingRule, substrings_match};
@@ -189,7 +189,7 @@ fn matches(assertion: &Assertion, value: &[u8], schema: &Schema, scratch: &mut V
         Assertion::InChain { .. } => false,
         Assertion::Related { relation, dn } => {
             let (own, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
-            Dn::parse(own).and_then(|own| own.normalize(schema)).is_ok_and(|own| relation.holds(&own, dn))
+            NormDn::parse(own, schema).is_some_and(|own| relation.holds(&own, dn))
         }
         Assertion::Certificate(id) => id.matches(value),
         Assertion::Equality { rule, key } => rule.has_key(value, key, schema, scratch),

@@ -1,7 +1,7 @@
 //! Resolves a filter against the schema: attribute names become IDs, and values become keys.
 
 use super::{Filter, MAX_DEPTH, MAX_REQUEST_DEPTH};
-use crate::dn::{Dn, NormDn};
+use crate::dn::NormDn;
 use crate::entry::{AttributeDescription, covers_options};
 use crate::entry_codec::StoredAttribute;
 use crate::matching::{CertificateId, DnRelation, MatchingRule, RuleKind};
@@ -25,7 +25,7 @@ pub enum ResolvedFilter {
 }
 
 /// Selects the attributes that a filter item tests.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AttributeTest {
     /// The attribute that the item names, or `None` if it names only a rule.
     pub named: Option<AttrId>,
@@ -237,7 +237,7 @@ fn request_item(filter: &Filter, schema: &Schema) -> Option<Item> {
     let (test, named) = attribute(description, schema)?;
     let assertion = match rule.and_then(DnRelation::of_rule) {
         Some(relation) if named.syntax.is_dn_valued() => {
-            Assertion::Related { relation, dn: Dn::parse(value).and_then(|dn| dn.normalize(schema)).ok()? }
+            Assertion::Related { relation, dn: NormDn::parse(value, schema)? }
         }
         None if rule.map_or(named.equality, MatchingRule::from_name_or_oid)
             == Some(MatchingRule::CertificateExactMatch) =>

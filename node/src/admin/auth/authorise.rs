@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bindery_ctl::connect::{PASSWORD_METADATA, USER_METADATA};
 use bindery_ctl::tls::Role;
-use bindery_model::dn::Dn;
+use bindery_model::dn::NormDn;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -173,7 +173,7 @@ pub async fn authorise(
                 "this node does not hold the directory yet, so it cannot check a password; start all nodes, and try again",
             ));
         }
-        let name = Dn::parse(&user).ok().and_then(|dn| dn.normalize(view.schema()).ok());
+        let name = NormDn::parse(&user, view.schema());
         let stored = match view.settings().admin_password() {
             [] => Vec::new(),
             stored => vec![stored.to_vec()],

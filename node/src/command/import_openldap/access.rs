@@ -2,7 +2,7 @@
 //! entry's database first, and then the global rules.
 
 use bindery_directory::access::PASSWORD_ATTRIBUTES;
-use bindery_model::dn::Dn;
+use bindery_model::dn::NormDn;
 use bindery_model::schema::Schema;
 
 use super::directives::Directive;
@@ -106,7 +106,7 @@ pub fn narrowed(rule: &Directive, context: &Context, schema: &Schema) -> Option<
         Some(selector) => {
             let (key, name) = selector.split_once('=').unwrap_or_default();
             let style = key.split_once('.').map_or("base", |(_, style)| style).to_ascii_lowercase();
-            let Ok(base) = Dn::parse(name).and_then(|dn| dn.normalize(schema)) else { return Some(line(rule)) };
+            let Some(base) = NormDn::parse(name, schema) else { return Some(line(rule)) };
             // The root DSE and the schema belong to no database.
             let is_server = base.is_root() || name.eq_ignore_ascii_case("cn=subschema");
             match style.as_str() {

@@ -2,7 +2,7 @@
 //! and ANONYMOUS. None has a security layer, because TLS does that job.
 
 use bindery_directory::{Identity, Mechanism, ReadView};
-use bindery_model::dn::Dn;
+use bindery_model::dn::{Dn, NormDn};
 use bindery_model::password::{self, SCRAM_ITERATIONS, Scheme, ScramSecret, hmac_sha256};
 use bindery_wire::ResultCode;
 
@@ -107,7 +107,7 @@ fn text(bytes: &[u8]) -> Result<&str, Answer> {
 /// Returns the DN for the user name of a login. An unusable name fails like a wrong password.
 fn account_name(view: &ReadView, user: &str, mechanism: Mechanism) -> Result<String, Answer> {
     let dn = view.named_by(user, mechanism.name()).map_err(Answer::from).map_err(hide_syntax)?;
-    let is_valid = Dn::parse(&dn).and_then(|dn| dn.normalize(view.schema())).is_ok();
+    let is_valid = NormDn::parse(&dn, view.schema()).is_some();
     if is_valid { Ok(dn) } else { Err(Answer::invalid_credentials()) }
 }
 

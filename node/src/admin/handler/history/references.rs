@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use bindery_directory::history::{ChangeRecord, RecordKind};
+use bindery_model::dn::NormDn;
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::Schema;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
-
-use super::select::normalize;
 
 fn uid_key(value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
     MatchingRule::CaseIgnoreMatch.normalize(value, schema).ok()
@@ -17,13 +16,13 @@ fn uid_key(value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
 fn entry_keys(record: &ChangeRecord, schema: &Schema) -> Vec<Vec<u8>> {
     let uids = record.differences.iter().filter(|own| own.attribute.split(';').next() == Some("uid"));
     let uids = uids.flat_map(|own| own.removed.iter().chain(&own.added)).filter_map(|uid| uid_key(uid, schema));
-    uids.chain(normalize(&record.dn, schema).map(|name| name.key())).collect()
+    uids.chain(NormDn::parse(&record.dn, schema).map(|name| name.key())).collect()
 }
 
 /// Returns the ways in which `value` could refer to an entry.
 fn reference_keys(value: &[u8], schema: &Schema) -> impl Iterator<Item = Vec<u8>> {
     let (dn, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
-    normalize(dn, schema).map(|name| name.key()).into_iter().chain(uid_key(value, schema))
+    NormDn::parse(dn, schema).map(|name| name.key()).into_iter().chain(uid_key(value, schema))
 }
 
 /// Hashes of the DNs and uids of the entries whose creation an LDIF has reverted so far.

@@ -17,10 +17,6 @@ const FOLLOWED_MAX: usize = 10_000;
 /// The renames that one call with `subtree` keeps in memory, at about 50 bytes each.
 const RENAMES_MAX: usize = 400_000;
 
-pub(super) fn normalize(dn: impl AsRef<[u8]>, schema: &Schema) -> Option<NormDn> {
-    Dn::parse(dn).and_then(|dn| dn.normalize(schema)).ok()
-}
-
 fn require_few(entries: usize) -> Result<(), Status> {
     if entries > FOLLOWED_MAX {
         let what = format!("more than {FOLLOWED_MAX} entries have had this DN; use --subtree with its parent");
@@ -64,7 +60,7 @@ impl Renames {
 
 /// Returns the entry's name before a rename, and its name after the change.
 fn names(record: &ChangeRecord, schema: &Schema) -> [Option<NormDn>; 2] {
-    [record.old_dn.as_ref(), Some(&record.dn)].map(|dn| normalize(dn?, schema))
+    [record.old_dn.as_ref(), Some(&record.dn)].map(|dn| NormDn::parse(dn?, schema))
 }
 
 /// The conditions of one call.
@@ -182,12 +178,12 @@ impl Selector {
             *name = match record.kind() {
                 // The root stands for an entry that does not exist yet.
                 RecordKind::Add => Some(NormDn::default()),
-                _ => normalize(record.old_dn.as_ref().unwrap_or(&record.dn), &self.schema),
+                _ => NormDn::parse(record.old_dn.as_ref().unwrap_or(&record.dn), &self.schema),
             };
             name.iter_mut().try_for_each(|name| self.renames.undo(name, before, view))?;
         }
         if record.kind() == RecordKind::Rename {
-            self.renames.0.extend(normalize(&record.dn, &self.schema).map(|name| (hash(&name), before)));
+            self.renames.0.extend(NormDn::parse(&record.dn, &self.schema).map(|name| (hash(&name), before)));
         }
         if self.renames.0.len() > RENAMES_MAX {
             let what = format!("--subtree cannot follow more than {RENAMES_MAX} renames; start later with --since");
@@ -202,7 +198,7 @@ impl Selector {
         for (id, name) in &mut self.followed {
             if name.is_none() {
                 let dn = view.dn_of(*id).map_err(|error| Status::internal(error.to_string()))?;
-                *name = dn.and_then(|dn| normalize(dn, &self.schema));
+                *name = dn.and_then(|dn| NormDn::parse(dn, &self.schema));
                 name.iter_mut().try_for_each(|name| renames.undo(name, end, view))?;
             }
             name.take_if(|name| name.is_root());
@@ -220,7 +216,7 @@ impl Selector {
             && self.index.is_none_or(|index| {
                 index == mark.index || record.cause() == Cause::Reference && index == record.caused_by
             })
-            && (self.by.is_none() || self.by == normalize(&record.by, &self.schema)))
+            && (self.by.is_none() || self.by == NormDn::parse(&record.by, &self.schema)))
     }
 
     fn is_in_scope(&mut self, record: &ChangeRecord) -> Result<bool, Status> {
