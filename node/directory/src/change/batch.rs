@@ -2,7 +2,7 @@
 
 use super::context::Context;
 use super::operational::Operational;
-use crate::access::{Asker, Identity, Peer, Rights, no_access};
+use crate::access::{Asker, Granted, Identity, Peer, Rights, no_access};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::index::maintain::Deltas;
 use crate::settings::{Configuration, IdRange};
@@ -47,9 +47,20 @@ pub(crate) struct Batch {
 
 /// Returns the id of the entry `name`. An entry hidden from the requester is reported as missing.
 pub(crate) fn find(batch: &Batch, context: &Context, name: &Name) -> Result<u64, Stop> {
+    find_with_rights(batch, context, name).map(|(id, _)| id)
+}
+
+/// Works like [`find`], and also returns the requester's rights on the entry.
+pub(crate) fn find_with_rights<'a>(
+    batch: &'a Batch,
+    context: &'a Context,
+    name: &Name,
+) -> Result<(u64, Granted<'a>), Stop> {
     let (nearest, missing) = match dit::resolve(&batch.txn, batch.config.settings.naming_contexts(), &name.norm)? {
-        Resolved::Found { id } if batch.knows(context, id)? => return Ok(id),
-        Resolved::Found { id } => (Some(id), 0),
+        Resolved::Found { id } => match batch.asker(&context.identity).on_id(id)? {
+            rights if rights.discloses_entry() => return Ok((id, rights)),
+            _ => (Some(id), 0),
+        },
         Resolved::Missing { nearest, missing } => (nearest, missing),
         Resolved::Root => {
             let what = "the root DSE is made by the server and cannot be changed";
