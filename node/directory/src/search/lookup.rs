@@ -116,6 +116,12 @@ impl ReadView {
         self.caches.names.ancestry(&self.store, self.naming_generation, id)
     }
 
+    /// Returns the ids of the entries above entry `id`, nearest first.
+    pub fn ancestors(&self, id: u64) -> Result<Vec<u64>, DirectoryError> {
+        let Some(record) = dit::parent_record(&self.store, id)? else { return Ok(Vec::new()) };
+        Ok(self.ancestry(record.parent)?.map(|above| above.chain.clone()).unwrap_or_default())
+    }
+
     /// Returns the DN of entry `id` as stored, or `None` if the entry does not exist.
     pub fn dn_of(&self, id: u64) -> Result<Option<String>, DirectoryError> {
         dit::dn_text(&self.store, id)

@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 
 use bindery_directory::{Check, Flow, Identity, ReadView, Scope, SearchItem, SearchRequest};
-use bindery_model::dn::Dn;
 
 /// Entries that may be ahead of their turn at once. Their ids take about one write buffer.
 const EARLY_MAX: usize = 4096;
@@ -40,11 +39,11 @@ impl ParentsFirst {
         item: &SearchItem<'_>,
         mut write: impl FnMut(&SearchItem<'_>),
     ) {
-        let SearchItem::Entry { id, dn, .. } = item else { return write(item) };
+        let SearchItem::Entry { id, .. } = item else { return write(item) };
         if self.early.remove(id) {
             return;
         }
-        let ancestors = self.unsent_ancestors(view, request.scope, *id, dn);
+        let ancestors = self.unsent_ancestors(view, request.scope, *id);
         let mut write = |item: &SearchItem<'_>| {
             if let Some(left) = self.size_left.checked_sub(1) {
                 self.size_left = left;
@@ -66,15 +65,14 @@ impl ParentsFirst {
     }
 
     /// Returns the ancestors in scope that the search has yet to reach, nearest first.
-    fn unsent_ancestors(&self, view: &ReadView, scope: Scope, entry: u64, dn: &str) -> Vec<(u64, String)> {
+    fn unsent_ancestors(&self, view: &ReadView, scope: Scope, entry: u64) -> Vec<(u64, String)> {
         let (mut found, mut below) = (Vec::new(), entry);
-        for dn in std::iter::successors(Dn::parse(dn).ok(), Dn::parent).skip(1).map(|dn| dn.to_string()) {
+        for id in view.ancestors(entry).unwrap_or_default() {
             if Some(below) == self.base {
                 break;
             }
-            let Ok(id) = view.locate(&dn, &Identity::Admin) else { break };
             if id > entry && !self.early.contains(&id) && (Some(id) != self.base || scope == Scope::Subtree) {
-                found.push((id, dn));
+                found.extend(view.dn_of(id).ok().flatten().map(|dn| (id, dn)));
             }
             below = id;
         }
