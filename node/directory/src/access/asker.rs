@@ -15,7 +15,7 @@ use super::rule::Who;
 use super::table::{EVERYTHING, Plain, Table};
 use super::targets::Zone;
 use crate::error::DirectoryError;
-use crate::groups::Visibility;
+use crate::groups::{GroupCache, Visibility};
 use crate::tree::records::Records;
 use bindery_model::dn::{NormDn, NormRdn};
 use bindery_model::entry::AttributeDescription;
@@ -78,6 +78,12 @@ impl<'a, R: Records> Asker<'a, R> {
     /// must read the same records, and their rules must live as long as that version.
     pub(crate) fn remembering(self, version: u64) -> Asker<'a, R> {
         Asker { version: Some(version), ..self }
+    }
+
+    /// Uses the groups that other requests have found in the same records.
+    pub(crate) fn sharing(mut self, groups: &'a GroupCache) -> Asker<'a, R> {
+        self.client.shared_groups = Some(groups);
+        self
     }
 
     fn learned(&self) -> &Learned {
@@ -369,8 +375,6 @@ pub(crate) fn meets<R: Records>(identity: &Identity, who: &Who, lookup: Lookup<'
 
 impl<R: Records> Visibility for Asker<'_, R> {
     fn may_search(&self, id: u64, attributes: &[AttrId]) -> Result<bool, DirectoryError> {
-        let rights = self.on_id(id)?;
-        Ok(rights.entry.has(Rights::READ)
-            && attributes.iter().all(|attribute| rights.variants(*attribute).all(|own| own.has(Rights::SEARCH))))
+        Ok(self.on_id(id)?.may_search_all(attributes))
     }
 }

@@ -63,6 +63,8 @@ pub(super) struct Client<'a, R> {
     by_text: bool,
     /// Computed on first use, since simple rules do not need it.
     name: OnceCell<TestedName>,
+    /// The cache of a published version replaces that of the request.
+    pub(super) shared_groups: Option<&'a GroupCache>,
     group_cache: GroupCache,
     /// Whether the client is in a group, by its DN, class and attribute. The newest comes first.
     made_groups: RefCell<VecDeque<([String; 3], bool)>>,
@@ -76,6 +78,7 @@ impl<'a, R: Records> Client<'a, R> {
             lookup,
             by_text,
             name: OnceCell::new(),
+            shared_groups: None,
             group_cache: GroupCache::default(),
             made_groups: RefCell::default(),
         }
@@ -89,7 +92,10 @@ impl<'a, R: Records> Client<'a, R> {
 
     /// The rules see every membership, whatever the client may read.
     pub(super) fn groups(&self) -> Option<Groups<'_, R>> {
-        self.lookup.groups.clone().map(|source| Groups::new(source, &self.group_cache, None))
+        self.lookup
+            .groups
+            .clone()
+            .map(|source| Groups::new(source, self.shared_groups.unwrap_or(&self.group_cache), None))
     }
 
     pub(super) fn with_stored<T>(

@@ -1,27 +1,23 @@
 //! Finds the groups of an entry, and the members of a group.
 
 use super::closures::Closures;
-use super::known::{KnownMembers, MemberSource};
-use super::repair::Repair;
-use super::rules::{GroupKind, GroupRules, Link};
+use super::dynamic::DynamicGroups;
+use super::known::{Depth, Known, KnownMembers, MemberSource};
+use super::rules::{GroupKind, Link};
+use super::source::GroupSource;
 use super::url::MemberUrl;
 use crate::error::DirectoryError;
+use crate::index::IndexTypes;
 use crate::index::idset::IdSet;
 use crate::index::posting::{self, KeyRange, Peek};
 use crate::index::record::{Kind, ORDERED_MAX, record_key};
-use crate::index::{IndexTypes, Indexes};
 use crate::tree::dit::{self, Resolved};
 use crate::tree::full_entry;
-use crate::tree::naming_context::NamingContext;
 use crate::tree::records::Records;
-use crate::tree::stored;
-use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::dn::NormDn;
-use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
-use bindery_model::schema::{AttrId, Schema};
-use bindery_store::TreeId;
+use bindery_model::schema::AttrId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -29,32 +25,11 @@ use std::sync::{Arc, OnceLock};
 
 /// Entries whose groups one request remembers. Nested searches visit the same groups repeatedly.
 const REMEMBERED_MAX: usize = 4096;
-/// If more entries list a member, the index is the faster way to tell which are groups.
-const CLASSES_READ_MAX: u64 = 4;
-
-/// The parts of a version that membership depends on.
-pub(crate) struct GroupSource<'a, R> {
-    /// In a transaction, pending index changes must have been written.
-    pub(crate) records: &'a R,
-    pub(crate) schema: &'a Schema,
-    pub(crate) contexts: &'a [NamingContext],
-    pub(crate) indexes: &'a Indexes,
-    pub(crate) rules: &'a GroupRules,
-    pub(crate) repairs: &'a [Repair],
-}
-
-impl<R> Clone for GroupSource<'_, R> {
-    fn clone(&self) -> Self {
-        GroupSource { ..*self }
-    }
-}
 
 /// Lists of groups that hold for a whole version, filled on first use.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCache {
-    dynamic: OnceLock<Vec<(u64, MemberUrl)>>,
-    /// The ids alone are much cheaper, and every search that returns `*` needs them.
-    dynamic_ids: OnceLock<IdSet>,
+    dynamic: DynamicGroups,
     /// The positions of the kinds that no group has.
     unused_kinds: OnceLock<Vec<usize>>,
 }
@@ -104,13 +79,23 @@ impl<'a, R: Records> Groups<'a, R> {
         self.known = Some(KnownMembers::new(source));
     }
 
-    /// Returns whether the group named `key` contains the entry `id`, if a cache can tell.
-    pub(crate) fn is_known_member(&self, key: &[u8], id: u64) -> Result<Option<bool>, DirectoryError> {
-        let find = || match self.find(key)? {
-            Some(group) if self.urls(group)?.is_empty() => Ok(Some(group)),
-            _ => Ok(None),
+    /// Returns whether the group named `key` contains `member`, if that needs no index.
+    pub(super) fn is_known_member(
+        &self,
+        key: &[u8],
+        depth: Depth,
+        member: &Member<'_>,
+    ) -> Result<Option<bool>, DirectoryError> {
+        let (Some(known), Some(id)) = (&self.known, member.id) else { return Ok(None) };
+        let learn = || {
+            let Some(group) = self.find(key)? else { return Ok(Some(Known::Listed(IdSet::Empty))) };
+            if self.urls(group)?.is_empty() {
+                return Ok(known.source.known_members(group, depth)?.map(Known::Listed));
+            }
+            let lists = |link| self.source.is_linked_by(group, link);
+            Ok((depth == Depth::Direct && !lists(Link::Dn)? && !lists(Link::Uid)?).then_some(Known::Selected(group)))
         };
-        self.known.as_ref().map_or(Ok(None), |known| known.lists(key, id, find))
+        known.contains((key, depth), id, learn, |group| self.any_url_selects(group, member))
     }
 
     /// Returns the groups that contain `member` directly.
@@ -119,14 +104,14 @@ impl<'a, R: Records> Groups<'a, R> {
         let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(groups) };
         for kind in self.listing_kinds()? {
             for key in self.keys(kind, &name, member.values) {
-                for group in self.those_of_kind(&self.listing(kind, &key)?, kind)?.iter_from(0) {
+                for group in self.source.those_of_kind(&self.listing(kind, &key)?, kind)?.iter_from(0) {
                     if self.reaches(group, kind, &name)? {
                         groups.insert(group);
                     }
                 }
             }
         }
-        for (group, url) in self.dynamic()? {
+        for (group, url) in self.cache.dynamic.index(&self.source)?.candidates(member.values, self.source.schema) {
             if self.is_selected(url, &name, member)? {
                 groups.insert(*group);
             }
@@ -140,14 +125,14 @@ impl<'a, R: Records> Groups<'a, R> {
         for kind in self.listing_kinds()? {
             for key in self.keys(kind, &name, member.values) {
                 if self.listing(kind, &key)?.contains(group)
-                    && self.is_of_kind(group, kind)?
+                    && self.source.is_of_kind(group, kind)?
                     && self.reaches(group, kind, &name)?
                 {
                     return Ok(true);
                 }
             }
         }
-        self.any_url_selects(group, &name, member)
+        self.any_url_selects(group, member)
     }
 
     /// Returns the groups that contain the stored entry `id` directly.
@@ -187,54 +172,27 @@ impl<'a, R: Records> Groups<'a, R> {
         self.visibility.map_or(Ok(true), |visibility| visibility.may_search(id, &[self.source.rules.member_of]))
     }
 
-    /// Returns the URLs of all dynamic groups, ordered by the id of the group.
-    pub(crate) fn dynamic(&self) -> Result<&'a [(u64, MemberUrl)], DirectoryError> {
-        if let Some(urls) = self.cache.dynamic.get() {
-            return Ok(urls);
-        }
-        let mut urls = Vec::new();
-        self.each_url(|group, url| urls.extend(url.map(|url| (group, url))))?;
-        urls.sort_by_key(|(group, _)| *group);
-        Ok(self.cache.dynamic.get_or_init(|| urls))
+    /// Returns whether any entry has the class of a dynamic group.
+    pub(crate) fn has_dynamic(&self) -> Result<bool, DirectoryError> {
+        Ok(!self.cache.dynamic.ids(&self.source)?.is_empty())
     }
 
     /// Returns the URLs of `group`, which has none unless it is dynamic.
-    pub(crate) fn urls(&self, group: u64) -> Result<&'a [(u64, MemberUrl)], DirectoryError> {
-        let all = self.dynamic()?;
-        Ok(&all[all.partition_point(|(id, _)| *id < group)..all.partition_point(|(id, _)| *id <= group)])
-    }
-
-    /// Calls `visit` with every URL of every dynamic group, or with the reason why it is unusable.
-    pub(crate) fn each_url(&self, mut visit: impl FnMut(u64, Result<MemberUrl, String>)) -> Result<(), DirectoryError> {
-        let GroupSource { rules, schema, .. } = self.source;
-        for kind in rules.kinds.iter().filter(|kind| kind.link == Link::Url) {
-            for group in self.all_of_kind(kind)?.iter_from(0) {
-                self.any_listed(group, kind, |value| {
-                    visit(group, MemberUrl::parse(value, rules, schema));
-                    false
-                })?;
-            }
-        }
-        Ok(())
+    pub(crate) fn urls(&self, group: u64) -> Result<&'a [MemberUrl], DirectoryError> {
+        self.cache.dynamic.urls(&self.source, group)
     }
 
     /// Returns whether a URL of the dynamic `group` selects the entry `id`.
     pub(crate) fn selects(&self, group: u64, id: u64) -> Result<bool, DirectoryError> {
-        self.with_member(id, |member| {
-            let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
-            self.any_url_selects(group, &name, member)
-        })
+        self.with_member(id, |member| self.any_url_selects(group, member))
     }
 
     /// Like [`Groups::selects`], for a kind of group that the settings need not list.
     pub(crate) fn selects_as(&self, kind: &GroupKind, group: u64, id: u64) -> Result<bool, DirectoryError> {
-        let GroupSource { rules, schema, .. } = self.source;
         self.with_member(id, |member| {
             let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
-            let selects = |url: &[u8]| {
-                MemberUrl::parse(url, rules, schema).is_ok_and(|url| url.selects(&name, member.values, schema))
-            };
-            Ok(self.is_of_kind(group, kind)? && self.any_listed(group, kind, selects)?)
+            let urls = self.source.urls_as(kind, group)?;
+            Ok(urls.iter().any(|url| url.selects(&name, member.values, self.source.schema)))
         })
     }
 
@@ -245,11 +203,11 @@ impl<'a, R: Records> Groups<'a, R> {
     pub(crate) fn listed(&self, group: u64, budget: &mut u64) -> Result<Option<Vec<u64>>, DirectoryError> {
         let mut members = Vec::new();
         for kind in self.source.rules.kinds.iter().filter(|kind| kind.link != Link::Url) {
-            if !self.is_of_kind(group, kind)? {
+            if !self.source.is_of_kind(group, kind)? {
                 continue;
             }
             let mut resolved = Ok(true);
-            let gave_up = self.any_listed(group, kind, |value| {
+            let gave_up = self.source.any_listed(group, kind, |value| {
                 *budget = budget.saturating_sub(1);
                 resolved = self.resolve_value(kind, value, &mut members);
                 *budget == 0 || !matches!(resolved, Ok(true))
@@ -259,12 +217,6 @@ impl<'a, R: Records> Groups<'a, R> {
             }
         }
         Ok(Some(members))
-    }
-
-    /// Returns whether `group` is of a kind that lists its members by uid.
-    pub(crate) fn lists_uids(&self, group: u64) -> Result<bool, DirectoryError> {
-        let mut kinds = self.source.rules.kinds.iter().filter(|kind| kind.link == Link::Uid);
-        kinds.try_fold(false, |found, kind| Ok(found || self.is_of_kind(group, kind)?))
     }
 
     /// Returns the entry whose normalised DN is `key`.
@@ -283,15 +235,7 @@ impl<'a, R: Records> Groups<'a, R> {
 
     /// Returns whether the entry `id` has the class of a dynamic group.
     pub(crate) fn is_dynamic(&self, id: u64) -> Result<bool, DirectoryError> {
-        if let Some(ids) = self.cache.dynamic_ids.get() {
-            return Ok(ids.contains(id));
-        }
-        let mut kinds = self.source.rules.kinds.iter().filter(|kind| kind.link == Link::Url);
-        if self.source.indexes.ready(self.source.rules.object_class, IndexTypes::EQUALITY).is_none() {
-            return kinds.try_fold(false, |found, kind| Ok(found || self.is_of_kind(id, kind)?));
-        }
-        let ids = kinds.try_fold(IdSet::Empty, |ids, kind| self.all_of_kind(kind).map(|more| ids.or(&more)))?;
-        Ok(self.cache.dynamic_ids.get_or_init(|| ids).contains(id))
+        self.cache.dynamic.contains(&self.source, id)
     }
 
     pub(crate) fn dn(&self, id: u64) -> Result<String, DirectoryError> {
@@ -323,7 +267,7 @@ impl<'a, R: Records> Groups<'a, R> {
         // Only a search has closures. Other callers ask about too few entries to gain from this.
         if self.closures.is_some() && self.cache.unused_kinds.get().is_none() {
             let mut unused = Vec::new();
-            for (at, (tree, key)) in kinds.clone().filter_map(|(at, kind)| Some((at, self.class_list(kind)?))) {
+            for (at, (tree, key)) in kinds.clone().filter_map(|(at, kind)| Some((at, self.source.class_list(kind)?))) {
                 unused.extend(matches!(posting::peek(self.source.records, tree, &key)?, Peek::Empty).then_some(at));
             }
             self.cache.unused_kinds.get_or_init(|| unused);
@@ -364,7 +308,7 @@ impl<'a, R: Records> Groups<'a, R> {
         let GroupSource { records, indexes, .. } = self.source;
         let Some(tree) = indexes.ready(kind.attribute, IndexTypes::EQUALITY) else {
             // The leader is still building the index. The answer is slow, but it is right.
-            return self.confirm(&self.all_of_kind(kind)?, kind, key);
+            return self.confirm(&self.source.all_of_kind(kind)?, kind, key);
         };
         let exact = posting::read(records, tree, &record_key(Kind::Equality, key), 0)?;
         if kind.rule != MatchingRule::UniqueMemberMatch {
@@ -392,71 +336,20 @@ impl<'a, R: Records> Groups<'a, R> {
         Ok(IdSet::from_sorted(found))
     }
 
-    /// Returns the index and the key that list all groups of this kind.
-    fn class_list(&self, kind: &GroupKind) -> Option<(TreeId, Vec<u8>)> {
-        let GroupSource { schema, indexes, rules, .. } = self.source;
-        let tree = indexes.ready(rules.object_class, IndexTypes::EQUALITY)?;
-        Some((tree, record_key(Kind::Equality, schema.object_class_by_id(kind.class)?.oid.as_bytes())))
-    }
-
-    fn those_of_kind(&self, ids: &IdSet, kind: &GroupKind) -> Result<IdSet, DirectoryError> {
-        if ids.len() > CLASSES_READ_MAX
-            && let Some((tree, key)) = self.class_list(kind)
-        {
-            return Ok(posting::read_within(self.source.records, tree, &key, ids)?);
-        }
-        let mut groups = Vec::new();
-        for id in ids.iter_from(0) {
-            groups.extend(self.is_of_kind(id, kind)?.then_some(id));
-        }
-        Ok(IdSet::from_sorted(groups))
-    }
-
-    fn all_of_kind(&self, kind: &GroupKind) -> Result<IdSet, DirectoryError> {
-        let records = self.source.records;
-        if let Some((tree, key)) = self.class_list(kind) {
-            return Ok(posting::read(records, tree, &key, 0)?);
-        }
-        let (mut groups, mut cursor) = (Vec::new(), records.scan(ID2ENTRY));
-        let mut found = cursor.seek_first()?;
-        while found {
-            let id = tables::parse_u64(cursor.key()).unwrap_or_default();
-            groups.extend(self.has_class(&stored::parse(id, cursor.value())?, kind).then_some(id));
-            found = cursor.next()?;
-        }
-        Ok(IdSet::from_sorted(groups))
-    }
-
     /// Returns whether the values of `group` can mean the entry `name`.
     fn reaches(&self, group: u64, kind: &GroupKind, name: &NormDn) -> Result<bool, DirectoryError> {
         let GroupSource { records, contexts, .. } = self.source;
         Ok(kind.link != Link::Uid || dit::shares_context(records, contexts, name, group)?)
     }
 
-    fn any_url_selects(&self, group: u64, name: &NormDn, member: &Member<'_>) -> Result<bool, DirectoryError> {
-        self.urls(group)?.iter().try_fold(false, |found, (_, url)| Ok(found || self.is_selected(url, name, member)?))
-    }
-
-    fn is_of_kind(&self, id: u64, kind: &GroupKind) -> Result<bool, DirectoryError> {
-        let read = |bytes: &[u8]| Ok(self.has_class(&stored::parse(id, bytes)?, kind));
-        self.source.records.record(ID2ENTRY, &tables::id_key(id), read)?.unwrap_or(Ok(false))
-    }
-
-    fn has_class(&self, entry: &StoredEntry<'_>, kind: &GroupKind) -> bool {
-        let GroupSource { schema, rules, .. } = self.source;
-        let mut classes = entry.values_of(rules.object_class).filter_map(|name| schema.object_class_id(name));
-        classes.any(|class| schema.is_subclass(class, kind.class))
-    }
-
-    fn any_listed(
-        &self,
-        group: u64,
-        kind: &GroupKind,
-        mut visit: impl FnMut(&[u8]) -> bool,
-    ) -> Result<bool, DirectoryError> {
-        let GroupSource { records, schema, .. } = self.source;
-        let test = AttributeTest::of(kind.attribute, schema);
-        full_entry::read(records, schema, group, |entry| Ok(entry.any_value(&test, &mut |_, value| visit(value))))
+    fn any_url_selects(&self, group: u64, member: &Member<'_>) -> Result<bool, DirectoryError> {
+        let (urls, schema) = (self.urls(group)?, self.source.schema);
+        // A single filter is cheaper than the name, and most entries fail it.
+        if urls.len() <= 1 && !urls.iter().any(|url| url.matches(member.values, schema)) {
+            return Ok(false);
+        }
+        let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
+        urls.iter().try_fold(false, |found, url| Ok(found || self.is_selected(url, &name, member)?))
     }
 
     fn is_selected(&self, url: &MemberUrl, name: &NormDn, member: &Member<'_>) -> Result<bool, DirectoryError> {

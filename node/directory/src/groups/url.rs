@@ -77,6 +77,11 @@ impl MemberUrl {
     }
 
     pub(crate) fn selects(&self, name: &NormDn, values: &dyn EntryValues, schema: &Schema) -> bool {
-        self.scope.contains(&self.base, name) && self.filter.evaluate(schema, values) == Tri::True
+        self.scope.contains(&self.base, name) && self.matches(values, schema)
+    }
+
+    /// Returns whether the filter is true, whatever the scope.
+    pub(crate) fn matches(&self, values: &dyn EntryValues, schema: &Schema) -> bool {
+        self.filter.evaluate(schema, values) == Tri::True
     }
 }

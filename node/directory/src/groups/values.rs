@@ -1,5 +1,6 @@
 //! Lets a filter test `memberOf`, nested membership and the members of dynamic groups.
 
+use super::known::Depth;
 use super::membership::{Groups, Member};
 use crate::error::DirectoryError;
 use crate::tree::records::Records;
@@ -62,8 +63,8 @@ impl<'a, 'g, R: Records> WithGroups<'a, 'g, R> {
 
     /// Answers a test for the group `key` from its known members. That is not possible if access
     /// rules hide only some values of `memberOf`, because they need the group's DN.
-    fn known_answer(&self, key: &[u8]) -> Option<bool> {
-        let is_member = self.or_default(self.groups.is_known_member(key, self.member.id?))?;
+    fn known_answer(&self, key: &[u8], depth: Depth) -> Option<bool> {
+        let is_member = self.or_default(self.groups.is_known_member(key, depth, self.member))?;
         let member_of = self.groups.source.rules.member_of;
         (!self.inner.hides(member_of, None)).then(|| is_member && self.inner.is_readable(member_of, &[]))
     }
@@ -113,7 +114,7 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
         let found = match (self.is_member_of(test), rule == MatchingRule::DistinguishedNameMatch) {
-            (true, true) => match self.known_answer(key) {
+            (true, true) => match self.known_answer(key, Depth::Direct) {
                 Some(answer) => return answer,
                 None => self.or_default(self.groups.find(key)).filter(|group| self.is_in(*group)),
             },
@@ -129,12 +130,13 @@ impl<R: Records> EntryValues for WithGroups<'_, '_, R> {
 
     fn in_chain(&self, test: &AttributeTest, key: &[u8]) -> Option<bool> {
         let source = &self.groups.source;
-        let other = self.or_default(self.groups.find(key));
+        let other = || self.or_default(self.groups.find(key));
         if self.is_member_of(test) {
-            return Some(other.is_some_and(|group| self.is_in(group) || self.is_nested_in(group)));
+            let walk = || other().is_some_and(|group| self.is_in(group) || self.is_nested_in(group));
+            return Some(self.known_answer(key, Depth::Nested).unwrap_or_else(walk));
         }
         // The chain may lead through hidden groups, so it tells as much as `memberOf` does.
-        let other = other.filter(|member| self.or_default(self.groups.are_visible_for(*member)));
+        let other = other().filter(|member| self.or_default(self.groups.are_visible_for(*member)));
         source.rules.lists_members(test.named?).then(|| {
             other.zip(self.member.id).is_some_and(|(member, group)| {
                 self.or_default(self.groups.closure(member).map(|groups| groups.contains(group)))

@@ -17,6 +17,12 @@ pub trait Ids {
     fn bytes(&self) -> usize;
 }
 
+impl Ids for IdSet {
+    fn bytes(&self) -> usize {
+        IdSet::bytes(self)
+    }
+}
+
 /// `None` means that reading them has exceeded a limit.
 impl Ids for Option<IdSet> {
     fn bytes(&self) -> usize {

@@ -7,7 +7,7 @@ use super::alias_memo::{AliasMemo, AliasWalk};
 use super::candidate::Parent;
 use super::plan::Node;
 use super::request::{Check, SearchOutcome, SearchRequest};
-use super::strategy::{self, Candidates, Walk};
+use super::strategy::{self, Candidates};
 use crate::access::{Asker, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::index::idset::IdSet;
@@ -20,10 +20,8 @@ use crate::tree::name::Name;
 use crate::tree::records::Published;
 use crate::tree::scope::{self, SUBTREE_LISTED, Scope};
 use crate::tree::tables::ROOT_ID;
-use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
-use xxhash_rust::xxh3::Xxh3;
 
 /// The maximum number of aliases to follow while resolving one DN.
 const HOPS_MAX: usize = 8;
@@ -147,7 +145,9 @@ impl ReadView {
         check: &mut dyn FnMut() -> Check,
     ) -> Result<ControlFlow<SearchOutcome, Option<Arc<Beyond>>>, OpError> {
         let Some(aliases @ Special { ids: Some(ids), .. }) = self.aliases()? else { return Ok(Continue(None)) };
-        if !self.above_aliases(ids)?.contains(base) {
+        require_examinable(ids.len())?;
+        // Java's clients follow aliases by default, so a scope without any must cost nothing.
+        if !self.has_below(base, aliases)? {
             return Ok(Continue(None));
         }
         let (cache, key) = (&self.caches.readers.aliased, (self.reader(asker.identity()), base, request.scope));
@@ -205,7 +205,7 @@ impl ReadView {
             walk.targets.add_id(target);
             if walk.descends && dit::children(&self.store, target)? > 0 {
                 walk.subtrees.add_id(target);
-                if self.above_aliases(ids)?.contains(target) && walk.opened.insert(target) {
+                if self.has_below(target, aliases)? && walk.opened.insert(target) {
                     walk.open.push((target, Scope::Subtree));
                 }
             }
@@ -232,36 +232,6 @@ impl ReadView {
             found.extend(self.is_below(id, root, scope)?.then_some(id));
         }
         Ok(IdSet::from_sorted(found))
-    }
-
-    /// Returns the ancestors of all `aliases`. Java's clients follow aliases by default, so a
-    /// scope without any must cost nothing, even between writes.
-    fn above_aliases(&self, aliases: &IdSet) -> Result<&IdSet, OpError> {
-        if let Some(known) = self.specials.above_aliases.get() {
-            return Ok(known);
-        }
-        require_examinable(aliases.len())?;
-        let mut hash = Xxh3::new();
-        aliases.iter_from(0).for_each(|id| hash.update(&id.to_le_bytes()));
-        // Ids are never reused, and only a rename can move an entry.
-        let (cache, key) = (&self.caches.above_aliases, (self.naming_generation, hash.digest128()));
-        let kept = match cache.find(|own| own.key == key) {
-            Some(known) => known,
-            None => cache.keep(key, Some(self.ancestors_of(aliases)?)),
-        };
-        Ok(self.specials.above_aliases.get_or_init(|| kept.ids.clone().expect("only whole sets are kept")))
-    }
-
-    fn ancestors_of(&self, ids: &IdSet) -> Result<IdSet, DirectoryError> {
-        let mut found = BTreeSet::from([ROOT_ID]);
-        for mut id in ids.iter_from(0) {
-            while let Some(record) = dit::parent_record(&self.store, id)?
-                && found.insert(record.parent)
-            {
-                id = record.parent;
-            }
-        }
-        Ok(IdSet::from_sorted(Vec::from_iter(found)))
     }
 
     /// Returns whether entry `id` is in `scope` of `root`, not counting `root` itself.
@@ -300,8 +270,7 @@ impl ReadView {
             && let Some(ids) = self.listed(base, scope, beyond)?
         {
             let found = plan.candidates_within(&self.store, &self.caches.ranges, from, ids)?;
-            let exact = plan.is_exact() && found.is_whole;
-            return Ok(Candidates { walk: found.ids.map_or(Walk::All, Walk::Ids), exact, in_scope: true });
+            return Ok(Candidates::planned(plan, found, true));
         }
         let all = strategy::candidates(self, ROOT_ID, Scope::Subtree, true, plan, from)?;
         Ok(Candidates { in_scope: false, ..all })

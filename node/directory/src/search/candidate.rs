@@ -1,17 +1,20 @@
 //! Evaluates a filter on one candidate entry, and looks up the entry's DN on demand.
 
-use crate::access::{Rights, Table};
+use crate::access::{Asker, Granted, Rights, Subject, Table};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::groups::{Groups, Member, WithGroups};
 use crate::state::view::ReadView;
 use crate::tree::dit::USUAL_DN_BYTES;
 use crate::tree::full_entry::FullEntry;
+use crate::tree::name::Rdns;
 use crate::tree::name_cache::{Ancestry, LocalAncestry};
-use crate::tree::records::Records;
+use crate::tree::records::{Published, Records};
+use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
 use crate::tree::virtuals::{Virtual, Virtuals};
 use bindery_model::dn::{Dn, NormDn};
 use bindery_model::entry::Entry;
+use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{AttributeTest, EntryValues, ResolvedFilter, Tri};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, Schema};
@@ -19,12 +22,16 @@ use std::cell::OnceCell;
 
 /// The parent of a candidate, looked up when it is needed.
 pub(crate) struct Parent<'a> {
-    pub(crate) view: &'a ReadView,
+    view: &'a ReadView,
     pub(crate) id: u64,
-    pub(crate) ancestry: OnceCell<Option<LocalAncestry>>,
+    ancestry: OnceCell<Option<LocalAncestry>>,
 }
 
-impl Parent<'_> {
+impl<'a> Parent<'a> {
+    pub(crate) fn new(view: &'a ReadView, child: &StoredEntry<'_>) -> Parent<'a> {
+        Parent { view, id: child.parent(), ancestry: OnceCell::new() }
+    }
+
     /// Returns the parent's ancestry, or `None` if the parent is the root or is missing.
     pub(crate) fn ancestry(&self) -> Result<Option<&Ancestry>, DirectoryError> {
         if self.id == ROOT_ID {
@@ -38,11 +45,36 @@ impl Parent<'_> {
     }
 
     /// Returns the parent's normalised DN, or `None` for the root.
-    pub(crate) fn norm(&self) -> Result<Option<&NormDn>, DirectoryError> {
+    fn norm(&self) -> Result<Option<&NormDn>, DirectoryError> {
         Ok(self.ancestry()?.and_then(|ancestry| ancestry.norm(self.view.schema())))
     }
 
-    pub(crate) fn is_within(&self, ancestor: u64) -> Result<bool, DirectoryError> {
+    /// Returns the client's rights on a child. `rdns` is scratch space.
+    #[inline]
+    pub(crate) fn rights_on_child<'r>(
+        &self,
+        asker: &Asker<'r, Published>,
+        (id, entry): (u64, &StoredEntry<'_>),
+        rdns: &mut Rdns,
+    ) -> Result<Granted<'r>, DirectoryError> {
+        let (schema, dn) = (self.view.schema(), || self.dn_of_child(entry.rdn()));
+        let values = FullEntry::new(&self.view.store, schema, id, entry);
+        let subject = Subject { id: Some(id), dn: &dn, values: &values };
+        let rights = asker.on_child(&subject, || self.norm(), || rdns.normalize(entry.rdn(), schema))?;
+        values.failure().map_or(Ok(rights), Err)
+    }
+
+    /// Returns whether the child `id` lies in `scope` of `base`.
+    pub(crate) fn has_in_scope(&self, id: u64, base: u64, scope: Scope) -> Result<bool, DirectoryError> {
+        Ok(match scope {
+            Scope::Base => id == base,
+            Scope::OneLevel => self.id == base,
+            Scope::Subtree => id == base || self.is_within(base)?,
+            Scope::Subordinates => id != base && self.is_within(base)?,
+        })
+    }
+
+    fn is_within(&self, ancestor: u64) -> Result<bool, DirectoryError> {
         Ok(ancestor == ROOT_ID
             || self.id == ancestor
             || self.ancestry()?.is_some_and(|ancestry| ancestry.is_within(ancestor)))

@@ -14,7 +14,7 @@ impl ReadView {
         let mut found = Vec::new();
         if let Some(groups) = self.groups(&self.asker(&Identity::Admin)) {
             let mut urls = Vec::new();
-            groups.each_url(|group, url| urls.push((group, url)))?;
+            groups.source.each_url(|group, text| urls.push((group, groups.source.parse_url(text))))?;
             for (group, url) in urls {
                 let why = match url {
                     Err(why) => why,

@@ -15,7 +15,6 @@ use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::dn::NormDn;
 use bindery_model::filter::ResolvedFilter;
 use bindery_model::matching::MatchingRule;
-use std::cell::OnceCell;
 
 /// The most that one entry can bring along: about 100,000 members with SSSD's attributes.
 const BYTES_MAX: u64 = 48 << 20;
@@ -87,7 +86,7 @@ impl ReadView {
         }
         let bytes = self.store.get_vec(ID2ENTRY, &tables::id_key(id))?.unwrap_or_default();
         let entry = stored::parse(id, &bytes)?;
-        let dn = Parent { view: self, id: entry.parent(), ancestry: OnceCell::new() }.dn_of_child(entry.rdn())?;
+        let dn = Parent::new(self, &entry).dn_of_child(entry.rdn())?;
         let shown = Shown { id, entry: &entry, stored_bytes: bytes.len() as u64, rights: &rights, is_deleted: false };
         presenter.encode(&shown, &dn, picker, &mut 0)
     }

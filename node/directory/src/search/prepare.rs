@@ -11,6 +11,7 @@ use crate::access::{self, Asker, Identity, Rights};
 use crate::error::{DirectoryError, OpError};
 use crate::index::idset::IdSet;
 use crate::state::reader_cache::Beyond;
+use crate::state::special::Special;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
@@ -18,7 +19,7 @@ use crate::tree::records::Published;
 use crate::tree::scope::{SUBTREE_LISTED, Scope};
 use crate::tree::tables::ROOT_ID;
 use crate::tree::virtuals::Virtual;
-use bindery_model::dn::{Dn, Rdn};
+use bindery_model::dn::{NormDn, Rdn};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Assertion, AttributeTest};
 use bindery_model::filter::{Filter, ResolvedFilter, Tri};
@@ -58,7 +59,7 @@ impl ReadView {
     ) -> Result<Explanation, OpError> {
         let name = Name::parse(base, &self.config.schema)?;
         let id = if name.dn.is_root() { ROOT_ID } else { self.locate(base, identity)? };
-        let single_suffix = id == ROOT_ID || self.is_single_suffix(&name);
+        let single_suffix = id == ROOT_ID || self.is_single_suffix(&name.norm);
         let node = match scope {
             Scope::Base => Node::All { exact: false },
             _ => {
@@ -151,8 +152,8 @@ impl ReadView {
                 Some(beyond) => self.candidates_beyond((base, request.scope), beyond, &plan, from)?,
                 None => strategy::candidates(self, base, request.scope, single_suffix, &plan, from)?,
             };
-            if !request.manage_dsa_it {
-                self.add_referrals(&mut candidates)?;
+            if !request.manage_dsa_it && request.scope != Scope::Base {
+                self.add_referrals(&mut candidates, if beyond.is_some() { ROOT_ID } else { base })?;
             }
             Ok::<_, DirectoryError>(candidates)
         };
@@ -183,7 +184,7 @@ impl ReadView {
             {
                 let rule = MatchingRule::DistinguishedNameMatch;
                 let Ok(key) = rule.normalize_assertion(value, &self.config.schema) else { return Ok(()) };
-                let Ok(norm) = Dn::parse(value).and_then(|dn| dn.normalize(&self.config.schema)) else {
+                let Some(norm) = NormDn::parse(value, &self.config.schema) else {
                     return Ok(());
                 };
                 let id = match dit::resolve(&self.store, self.config.settings.naming_contexts(), &norm)? {
@@ -218,7 +219,7 @@ impl ReadView {
         let name = name?;
         let followed = if request.aliases.base { self.follow(name, asker)? } else { None };
         let name = followed.as_ref().unwrap_or(name);
-        let single_suffix = self.is_single_suffix(name);
+        let single_suffix = self.is_single_suffix(&name.norm);
         let resolve = || dit::resolve(&self.store, self.config.settings.naming_contexts(), &name.norm);
         let resolved = match self.specials.single_suffix.get() {
             _ if !single_suffix => resolve()?,
@@ -252,8 +253,8 @@ impl ReadView {
         }
     }
 
-    fn is_single_suffix(&self, name: &Name) -> bool {
-        matches!(self.config.settings.naming_contexts(), [only] if only.norm == name.norm)
+    pub(super) fn is_single_suffix(&self, name: &NormDn) -> bool {
+        matches!(self.config.settings.naming_contexts(), [only] if only.norm == *name)
     }
 
     fn base_referral(
@@ -266,12 +267,14 @@ impl ReadView {
         if request.manage_dsa_it { Ok(None) } else { self.referral_of(id, below, Some(request.scope), asker) }
     }
 
-    /// Adds all referral objects to the candidates, because one in scope yields a reference
-    /// regardless of the filter (RFC 3296 5.4). Without an `objectClass` index, the search reports
-    /// only those that are candidates anyway.
-    fn add_referrals(&self, candidates: &mut Candidates) -> Result<(), DirectoryError> {
+    /// Adds all referral objects to the candidates if any is below `base`, because one in scope
+    /// yields a reference regardless of the filter (RFC 3296 5.4). Without an `objectClass` index,
+    /// the search reports only those that are candidates anyway.
+    fn add_referrals(&self, candidates: &mut Candidates, base: u64) -> Result<(), DirectoryError> {
         let Walk::Ids(ids) = &candidates.walk else { return Ok(()) };
-        if let Some(found) = self.referrals()?.and_then(|referrals| referrals.ids.as_ref()) {
+        if let Some(referrals @ Special { ids: Some(found), .. }) = self.referrals()?
+            && self.has_below(base, referrals)?
+        {
             candidates.walk = Walk::Ids(ids.or(found));
             candidates.in_scope = false;
         }

@@ -3,7 +3,7 @@
 use super::alias_memo::AliasMemo;
 use crate::access::Asker;
 use crate::error::DirectoryError;
-use crate::groups::{Closures, Groups};
+use crate::groups::{Closures, Depth, Groups};
 use crate::index::idset::IdSet;
 use crate::state::view::ReadView;
 use crate::tree::records::Published;
@@ -169,7 +169,7 @@ impl From<SearchOutcome> for SearchSummary {
 #[derive(Debug, Default)]
 pub struct PlanMemo {
     /// The members of the groups that the filter names.
-    members: Mutex<BTreeMap<(Vec<u8>, bool), Members>>,
+    members: Mutex<BTreeMap<(Vec<u8>, Depth), Members>>,
     closures: Closures,
     /// With the id of the base. An entry can thus stay in scope after its alias has gone.
     aliases: Mutex<Option<(u64, AliasMemo)>>,
@@ -243,10 +243,10 @@ impl PlanMemo {
     pub(super) fn get_or_find(
         &self,
         group: &[u8],
-        nested: bool,
+        depth: Depth,
         find: impl FnOnce() -> Result<Members, DirectoryError>,
     ) -> Result<Members, DirectoryError> {
-        Ok(match self.members.lock().entry((group.to_vec(), nested)) {
+        Ok(match self.members.lock().entry((group.to_vec(), depth)) {
             Entry::Occupied(known) => known.get().clone(),
             Entry::Vacant(slot) => slot.insert(find()?).clone(),
         })

@@ -15,15 +15,13 @@ use super::referral;
 use super::request::{Check, Flow, Matcher, SearchOutcome, SearchRequest, SearchSummary};
 use super::selection::Selection;
 use super::strategy::{Candidates, Walk};
-use crate::access::Identity;
-use crate::access::{Rights, Subject};
+use crate::access::{Identity, Rights};
 use crate::error::DirectoryError;
 use crate::error::OpError;
 use crate::index::idset::IdSet;
 use crate::state::reader_cache::Beyond;
 use crate::state::special::Special;
 use crate::state::view::ReadView;
-use crate::tree::full_entry::FullEntry;
 use crate::tree::name::Rdns;
 use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
@@ -328,7 +326,7 @@ impl Run<'_, '_> {
         self.entry_bytes = bytes.len() as u64;
         let entry =
             StoredEntry::parse(bytes).map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))?;
-        let parent = Parent { view: self.view, id: entry.parent(), ancestry: OnceCell::new() };
+        let parent = Parent::new(self.view, &entry);
         self.test(id, &entry, &parent, sink)
     }
 
@@ -342,14 +340,7 @@ impl Run<'_, '_> {
         if !self.in_scope && !self.is_in_scope(id, parent)? {
             return Ok(None);
         }
-        let rights = {
-            let dn = || parent.dn_of_child(entry.rdn());
-            let values = FullEntry::new(&self.view.store, &self.view.config.schema, id, entry);
-            let subject = Subject { id: Some(id), dn: &dn, values: &values };
-            let (asker, rdns, schema) = (self.presenter.asker, &mut self.buffers.rdn, self.view.schema());
-            let rights = asker.on_child(&subject, || parent.norm(), || rdns.normalize(entry.rdn(), schema))?;
-            values.failure().map_or(Ok(rights), Err)?
-        };
+        let rights = parent.rights_on_child(self.presenter.asker, (id, entry), &mut self.buffers.rdn)?;
         if let Some(referrals) = self.referrals
             && let Some(uris) = self.view.referral_uris(id, entry, referrals)
         {
@@ -457,11 +448,6 @@ impl Run<'_, '_> {
         {
             return Ok(true);
         }
-        Ok(match self.request.scope {
-            Scope::Base => id == self.base,
-            Scope::OneLevel => parent.id == self.base,
-            Scope::Subtree => id == self.base || parent.is_within(self.base)?,
-            Scope::Subordinates => id != self.base && parent.is_within(self.base)?,
-        })
+        parent.has_in_scope(id, self.base, self.request.scope)
     }
 }

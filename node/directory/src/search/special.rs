@@ -1,12 +1,18 @@
 //! Finds the referrals, aliases and subentries of a version.
 
 use crate::error::DirectoryError;
+use crate::index::idset::IdSet;
 use crate::index::posting;
 use crate::index::record::{Kind, inline_key};
 use crate::index::types::IndexTypes;
 use crate::state::special::{Once, Special};
 use crate::state::view::ReadView;
+use crate::tree::dit;
+use crate::tree::tables::ROOT_ID;
 use bindery_model::entry_codec::StoredEntry;
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+use xxhash_rust::xxh3::Xxh3;
 
 impl ReadView {
     /// Returns the referral objects (RFC 3296), or `None` if there are certainly none.
@@ -50,7 +56,36 @@ impl ReadView {
                 Some(ids)
             }
         };
-        Ok(Some(Special { object_class, class: class.id, mark, ids }))
+        Ok(Some(Special { object_class, class: class.id, mark, ids, above: OnceLock::new() }))
+    }
+
+    /// Returns whether one of `special` is a descendant of `base`. Without their ids, any may be.
+    pub(super) fn has_below(&self, base: u64, special: &Special) -> Result<bool, DirectoryError> {
+        let Some(ids) = &special.ids else { return Ok(true) };
+        if let Some(known) = special.above.get() {
+            return Ok(known.contains(base));
+        }
+        let mut hash = Xxh3::new();
+        ids.iter_from(0).for_each(|id| hash.update(&id.to_le_bytes()));
+        // Ids are never reused, and only a rename can move an entry.
+        let (cache, key) = (&self.caches.ancestors, (self.naming_generation, hash.digest128()));
+        let kept = match cache.find(|own| own.key == key) {
+            Some(known) => known,
+            None => cache.keep(key, self.ancestors_of(ids)?),
+        };
+        Ok(special.above.get_or_init(|| kept.ids.clone()).contains(base))
+    }
+
+    fn ancestors_of(&self, ids: &IdSet) -> Result<IdSet, DirectoryError> {
+        let mut found = BTreeSet::from([ROOT_ID]);
+        for mut id in ids.iter_from(0) {
+            while let Some(record) = dit::parent_record(&self.store, id)?
+                && found.insert(record.parent)
+            {
+                id = record.parent;
+            }
+        }
+        Ok(IdSet::from_sorted(Vec::from_iter(found)))
     }
 
     /// Returns whether `entry` is of the kind that `special` describes.

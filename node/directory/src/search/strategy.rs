@@ -1,6 +1,6 @@
 //! Chooses the cheapest source of candidates: the scope, the indexes or a full scan.
 
-use super::plan::Node;
+use super::plan::{Found, Node};
 use crate::error::DirectoryError;
 use crate::index::idset::IdSet;
 use crate::index::scope_cache::Below;
@@ -34,6 +34,11 @@ pub(crate) struct Candidates {
 }
 
 impl Candidates {
+    /// Returns the candidates that `plan` has `found`.
+    pub(super) fn planned(plan: &Node, found: Found, in_scope: bool) -> Candidates {
+        Candidates { walk: found.ids.map_or(Walk::All, Walk::Ids), exact: plan.is_exact() && found.is_whole, in_scope }
+    }
+
     /// Returns candidates about which nothing is known.
     pub(crate) fn untested(walk: Walk) -> Candidates {
         Candidates { walk, exact: false, in_scope: false }
@@ -68,8 +73,7 @@ pub(crate) fn candidates(
         Some(ids) => plan.candidates_within(store, ranges, from, ids)?,
         None => plan.candidates(store, ranges, from)?,
     };
-    let walk = found.ids.map_or(Walk::All, Walk::Ids);
-    Ok(Candidates { walk, exact: plan.is_exact() && found.is_whole, in_scope })
+    Ok(Candidates::planned(plan, found, in_scope))
 }
 
 /// Returns the entries in a scope other than the base alone, unless listing them would take longer

@@ -6,7 +6,7 @@ use super::relations::{IdRange, Reference};
 use super::replicated::Settings;
 use super::unique::Unique;
 use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, Mapping, PASSWORD_ATTRIBUTES, Peer, Rule};
-use crate::groups::{GroupRules, GroupSource, Link, Repair};
+use crate::groups::{GroupRules, GroupSource, LastUrls, Link, Repair};
 use crate::index::Indexes;
 use crate::tree::out_of_line::Layout;
 use crate::tree::records::Records;
@@ -47,6 +47,7 @@ pub(crate) struct Configuration {
     pub(crate) feature_level: u32,
     /// Compiled on first use, since most directories have no SASL clients.
     mapping: Arc<OnceLock<Mapping>>,
+    last_urls: Arc<LastUrls>,
 }
 
 impl Settings {
@@ -105,6 +106,7 @@ impl Configuration {
             virtuals: Virtuals::of(&schema),
             plain_names: Arc::new(PlainNames::of(&schema)),
             mapping: Arc::default(),
+            last_urls: Arc::default(),
             feature_level,
             schema,
             settings,
@@ -135,7 +137,8 @@ impl Configuration {
     /// Returns `None` if `memberOf` is turned off.
     pub(crate) fn group_source<'a, R>(&'a self, records: &'a R, repairs: &'a [Repair]) -> Option<GroupSource<'a, R>> {
         let (contexts, rules) = (self.settings.naming_contexts(), self.groups.as_deref()?);
-        Some(GroupSource { records, schema: &self.schema, contexts, indexes: &self.indexes, rules, repairs })
+        let Configuration { schema, indexes, last_urls, .. } = self;
+        Some(GroupSource { records, schema, contexts, indexes, rules, repairs, last_urls })
     }
 
     pub(crate) fn lookup<'a, R>(&'a self, records: &'a R, repairs: &'a [Repair]) -> Lookup<'a, R> {

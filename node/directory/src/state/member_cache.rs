@@ -1,7 +1,7 @@
 //! Remembers the members of large groups, each of which costs the parsing and lookup of a DN.
 
 use crate::error::DirectoryError;
-use crate::groups::{Groups, Repair};
+use crate::groups::{Groups, Link, Repair};
 use crate::index::idset::IdSet;
 use crate::index::recent::{Kept, Recent};
 use crate::settings::Configuration;
@@ -16,7 +16,11 @@ use xxhash_rust::xxh3::xxh3_128;
 const MEMBERS_MIN: usize = if cfg!(test) { 1 } else { 64 };
 
 #[derive(Debug, Default)]
-pub(crate) struct MemberCache(Recent<Source>);
+pub(crate) struct MemberCache {
+    direct: Recent<Source>,
+    /// By the version and the group. Any write may turn a member into a group.
+    nested: Recent<(u64, u64), IdSet>,
+}
 
 /// All that the members of a group depend on, if it lists them by DN.
 #[derive(Debug)]
@@ -61,10 +65,10 @@ impl MemberCache {
             return Ok(Some(known));
         }
         let Some(listed) = groups.listed(group, budget)? else { return Ok(None) };
-        let is_kept = listed.len() >= MEMBERS_MIN && !groups.lists_uids(group)?;
+        let is_kept = listed.len() >= MEMBERS_MIN && !groups.source.is_linked_by(group, Link::Uid)?;
         let ids = Some(IdSet::from_unsorted(listed));
         Ok(match source {
-            Some(source) if is_kept => self.0.keep(source, ids).ids.clone(),
+            Some(source) if is_kept => self.direct.keep(source, ids).ids.clone(),
             _ => ids,
         })
     }
@@ -81,10 +85,21 @@ impl MemberCache {
         Ok(Source::of(store, repairs, config, group)?.and_then(|source| self.find(&source)))
     }
 
+    /// Keeps `ids`, which must be exactly the members of `group` at any depth, for every client.
+    pub(crate) fn keep_nested(&self, version: u64, group: u64, ids: &IdSet) {
+        if ids.len() >= MEMBERS_MIN as u64 {
+            self.nested.keep((version, group), ids.clone());
+        }
+    }
+
+    pub(crate) fn nested(&self, version: u64, group: u64) -> Option<IdSet> {
+        Some(self.nested.find(|own| own.key == (version, group))?.ids.clone())
+    }
+
     fn find(&self, source: &Source) -> Option<IdSet> {
         let serves = |Kept { key, .. }: &Kept<Source>| {
             key.group == source.group && key.trees == source.trees && key.config.ptr_eq(&source.config)
         };
-        self.0.find(serves)?.ids.clone()
+        self.direct.find(serves)?.ids.clone()
     }
 }

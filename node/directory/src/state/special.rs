@@ -18,6 +18,8 @@ pub(crate) struct Special {
     pub(crate) mark: AttrId,
     /// The ids of the entries, or `None` if no objectClass index is available.
     pub(crate) ids: Option<IdSet>,
+    /// The entries that have one of `ids` among their descendants.
+    pub(crate) above: OnceLock<IdSet>,
 }
 
 pub(crate) type Once = OnceLock<Option<Special>>;
@@ -29,8 +31,6 @@ pub(crate) struct Specials {
     pub(crate) single_suffix: OnceLock<Resolved>,
     pub(crate) referrals: Once,
     pub(crate) aliases: Once,
-    /// The entries that have an alias among their descendants.
-    pub(crate) above_aliases: OnceLock<IdSet>,
     pub(crate) subentries: Once,
     pub(crate) groups: GroupCache,
     pub(crate) collections: OnceLock<Vec<Collection>>,

@@ -6,7 +6,7 @@ use super::reader_cache::{Reader, ReaderCache};
 use super::special::Specials;
 use crate::access::{Asker, Identity, Peer};
 use crate::error::DirectoryError;
-use crate::groups::{Groups, MemberSource, Repair};
+use crate::groups::{Depth, Groups, MemberSource, Repair};
 use crate::history::History;
 use crate::index::definition::Indexes;
 use crate::index::idset::IdSet;
@@ -66,8 +66,8 @@ pub(crate) struct Caches {
     pub(crate) ranges: RangeCache,
     pub(crate) scopes: ScopeCache,
     pub(crate) readers: ReaderCache,
-    /// The ancestors of all aliases, by the naming generation and the hash of the aliases' ids.
-    pub(crate) above_aliases: Recent<(u64, u128)>,
+    /// The ancestors of aliases or referrals, by the naming generation and a hash of their ids.
+    pub(crate) ancestors: Recent<(u64, u128), IdSet>,
 }
 
 impl std::ops::Deref for ReadView {
@@ -134,7 +134,8 @@ impl ReadView {
 
     /// Returns the access rules of this version as they apply to `identity`.
     pub(crate) fn asker<'a>(&'a self, identity: &'a Identity) -> Asker<'a, Published> {
-        self.config.asker(&self.store, &self.repairs, identity, self.peer.as_deref()).remembering(self.serial)
+        let asker = self.config.asker(&self.store, &self.repairs, identity, self.peer.as_deref());
+        asker.remembering(self.serial).sharing(&self.specials.groups)
     }
 
     pub(crate) fn reader(&self, identity: &Identity) -> Reader {
@@ -174,7 +175,10 @@ impl ReadView {
 }
 
 impl MemberSource for ReadView {
-    fn known_members(&self, group: u64) -> Result<Option<IdSet>, DirectoryError> {
-        self.caches.members.known(&self.store, &self.repairs, &self.config, group)
+    fn known_members(&self, group: u64, depth: Depth) -> Result<Option<IdSet>, DirectoryError> {
+        match depth {
+            Depth::Direct => self.caches.members.known(&self.store, &self.repairs, &self.config, group),
+            Depth::Nested => Ok(self.caches.members.nested(self.serial, group)),
+        }
     }
 }

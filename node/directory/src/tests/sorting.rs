@@ -4,7 +4,7 @@ use super::access::set_rules;
 use super::search::Ask;
 use super::*;
 use crate::search::emit::SearchItem;
-use crate::search::request::{Check, Flow, SearchOutcome};
+use crate::search::request::{Check, Deref, Flow, SearchOutcome};
 use crate::search::sort::{ListPosition, ListTarget, ListView, SortKey, Sorter};
 
 fn dn(number: usize) -> String {
@@ -133,4 +133,43 @@ fn a_sort_leaves_the_index_if_few_entries_match() {
     // The matches sort late, and are too many for one scan.
     let late = window(&[node.view()], &Ask { filter: "(!(|(carLicense=00*)(carLicense=01*)))", ..ask }, "sn", None);
     assert_eq!(late.dns, Vec::from_iter((2_000..6_500).map(dn).chain(["dc=example,dc=com".to_owned()])));
+}
+
+#[test]
+fn referrals_cost_nothing_until_a_move_or_an_alias_brings_them_into_scope() {
+    let mut node = directory(7);
+    let [top, near, far] = ["", "ou=near,", "ou=far,"].map(|rdn| format!("{rdn}dc=example,dc=com"));
+    node.add_ou(&near).and_then(|_| node.add_ou(&far)).unwrap();
+    let person = |at| block_entry(&format!("sn={at},{near}"), &[("objectClass", &["person"]), ("cn", &["x"])]);
+    for part in [0..600, 600..1200] {
+        node.run(add_block::prepare(&ADMIN, part.map(person).collect(), ExistingMode::Error).unwrap()).unwrap();
+    }
+    let aliases = Deref { base: false, below: true };
+    let asks = [Ask { filter: "(sn=7)", ..people() }, people()];
+    let search = |node: &Node| {
+        let ask = |own| Ask { base: &near, aliases, size_limit: Some(1), ..own };
+        asks.clone().map(|own| references_and_candidates(node, &ask(own)))
+    };
+    let (without, references) = (search(&node), |node: &Node| search(node).map(|(count, _)| count));
+    let referral = [("objectClass", &["referral", "extensibleObject"][..]), ("ref", &["ldap://other/"])];
+    node.add(&format!("ou=away,{far}"), &referral).unwrap();
+    assert_eq!(search(&node), without);
+    node.rename(&far, "ou=far", true, Some(&near)).unwrap();
+    assert_eq!(references(&node), [1, 1]);
+    node.rename(&format!("ou=far,{near}"), "ou=far", true, Some(&top)).unwrap();
+    assert_eq!(search(&node), without);
+    let alias = [("objectClass", &["alias", "extensibleObject"][..]), ("aliasedObjectName", &[&far])];
+    node.add(&format!("ou=link,{near}"), &alias).unwrap();
+    assert_eq!(references(&node), [1, 1]);
+}
+
+fn references_and_candidates(node: &Node, ask: &Ask<'_>) -> (u64, u64) {
+    let (view, key, mut references) = (node.view(), SortKey { attribute: "sn".into(), rule: None, reverse: false }, 0);
+    let mut sorter = Sorter::new(&[key], view.schema(), Box::new(|_, _| true)).unwrap();
+    let mut sink = |item: SearchItem<'_>| {
+        references += u64::from(matches!(item, SearchItem::Reference { .. }));
+        Flow::Continue
+    };
+    let summary = ask.with_request(|own| sorter.search(&view, own, &ADMIN, &mut || Check::Continue, &mut sink));
+    (references, summary.unwrap().candidates)
 }

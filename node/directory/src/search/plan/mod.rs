@@ -12,3 +12,4 @@ pub use choose::{NamedEntry, Planner, choose};
 pub(crate) use explain::steps;
 pub use explain::{Explanation, PlanStep};
 pub(crate) use node::Node;
+pub(super) use run::Found;

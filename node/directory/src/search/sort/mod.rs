@@ -46,6 +46,8 @@ const SPARSEST: u64 = 8;
 /// A filter without an index has many candidates, but may match few. If a `SPARSEST`th of the
 /// directory has yielded fewer keys than this, one scan is likely to find all others.
 const FEW_KEYS: u64 = 256;
+/// But the index will soon reach a size limit that is at most this many times the keys so far.
+const LIMIT_NEAR_FACTOR: u64 = 4;
 /// The entries that are handed to the search loop at once.
 const SENT_AT_ONCE: usize = 256;
 
@@ -228,6 +230,14 @@ impl Sorter {
         loop {
             let summary = match &mut self.stage {
                 Stage::Begin => {
+                    // Placing a list view cannot pause, so an empty pass follows aliases first.
+                    if self.list.is_some() && request.aliases.below {
+                        let summary =
+                            view.search_pass(&request, identity, Pass::Listed(&[]), check, &mut |_| Flow::Continue)?;
+                        if summary.outcome != SearchOutcome::Done {
+                            return Ok(SearchSummary { candidates, ..summary });
+                        }
+                    }
                     self.stage = match self.ranked_window(view, &request, identity)? {
                         Some(ids) => Stage::Scan { within: Some(ids), up_to: None, resume_after: None },
                         None => self.next_scan(view, &request, identity)?,
@@ -295,8 +305,7 @@ impl Sorter {
         let limits = [request.size_limit, request.page_size.map(u64::from)];
         let is_sparse = self.followed > SCANNED_MAX.max(view.store.records(ID2ENTRY) / SPARSEST)
             && self.found < FEW_KEYS
-            // At this pace, the index would reach none of the limits soon.
-            && limits.into_iter().flatten().all(|left| left > 4 * self.found);
+            && limits.into_iter().flatten().all(|left| left > LIMIT_NEAR_FACTOR * self.found);
         let stretch = match self.stretch {
             // If this scan finds many keys after all, the next one uses the index again.
             _ if is_sparse => return Ok(everything),
@@ -443,7 +452,7 @@ impl Sorter {
 /// Returns whether following an index finds the result sooner than the plan of the filter.
 fn is_dense(view: &ReadView, request: &SearchRequest<'_>, identity: &Identity) -> Result<bool, OpError> {
     // No index knows inherited values, and a stretch would miss referral objects.
-    if !view.collections()?.is_empty() || !request.manage_dsa_it && view.referrals()?.is_some() {
+    if !view.collections()?.is_empty() || may_meet_referrals(view, request)? {
         return Ok(false);
     }
     // The scan reports a faulty base.
@@ -451,4 +460,13 @@ fn is_dense(view: &ReadView, request: &SearchRequest<'_>, identity: &Identity) -
     let entries = view.store.records(ID2ENTRY);
     let candidates = plan.candidates.unwrap_or(entries);
     Ok(candidates > SCANNED_MAX && candidates * SPARSEST >= entries)
+}
+
+fn may_meet_referrals(view: &ReadView, request: &SearchRequest<'_>) -> Result<bool, OpError> {
+    let Some(referrals) = view.referrals()?.filter(|_| !request.manage_dsa_it) else { return Ok(false) };
+    let follows_aliases = (request.aliases.base || request.aliases.below) && view.aliases()?.is_some();
+    Ok(match view.locate(request.base, &Identity::Admin) {
+        Ok(base) if !follows_aliases => view.has_below(base, referrals)?,
+        _ => true,
+    })
 }

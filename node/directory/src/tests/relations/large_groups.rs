@@ -92,3 +92,17 @@ fn remembered_members_are_subject_to_access_rules() {
         assert_eq!([&filter, &outside].map(|filter| node.matching(&user, filter).len()), counts, "{hidden}");
     }
 }
+
+#[test]
+fn nested_members_are_looked_up_once_and_follow_an_inner_group() {
+    let (mut node, outer) = (with_group(400), format!("cn=outer,{TOP}"));
+    node.add_group(&outer, &[GROUP]);
+    let count = |node: &Node, filter: &str| node.matching(&ADMIN, filter).len();
+    let (filter, before) = (format!("(memberOf{IN_CHAIN}={outer})"), node.directory.store_stats().cache.hits);
+    assert_eq!(count(&node, &filter), 401);
+    let lookups = node.directory.store_stats().cache.hits - before;
+    assert!(lookups < 400 * 8, "{lookups}");
+    assert_eq!(count(&node, &format!("(&{filter}(!(memberOf={outer})))")), 400);
+    node.modify(GROUP, &[(Delete, "member", &[&person(7)])]).unwrap();
+    assert_eq!(count(&node, &filter), 400);
+}

@@ -1,6 +1,7 @@
 //! Tests groups, references, the history, its feed and ID ranges. This file holds their helpers.
 
 mod collective;
+mod dynamic_groups;
 mod feed;
 mod group_model;
 mod group_run;
