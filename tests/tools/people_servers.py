@@ -8,7 +8,7 @@ import sys
 import time
 from base64 import b64encode
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
@@ -69,12 +69,17 @@ class People:
 
     def add_photos(self, size_bytes: int) -> None:
         """Gives each person a photo, which cannot be compressed."""
-        people, source = self.ldif.read_text().splitlines(keepends=True), Random(1)
+        source = Random(1)
+        self.add_to_each(lambda _: f"jpegPhoto:: {b64encode(source.randbytes(size_bytes)).decode()}")
+
+    def add_to_each(self, make: Callable[[int], str]) -> None:
+        """Gives the nth person the line `make(n)`."""
+        people = self.ldif.read_text().splitlines(keepends=True)
         with self.ldif.open("w") as out:
             for line in people:
                 out.write(line)
                 if line.startswith("uid: "):
-                    out.write(f"jpegPhoto:: {b64encode(source.randbytes(size_bytes)).decode()}\n")
+                    out.write(make(int(line.removeprefix("uid: user."))) + "\n")
 
     def serve(self, port: int, *command: str | Path) -> subprocess.Popen[bytes]:
         """Runs `command`, and waits until the administrator can bind."""
