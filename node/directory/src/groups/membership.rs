@@ -14,6 +14,7 @@ use crate::index::record::{Kind, ORDERED_MAX, record_key};
 use crate::tree::dit::{self, Resolved};
 use crate::tree::full_entry;
 use crate::tree::records::Records;
+use crate::tree::tables::ROOT_ID;
 use bindery_model::dn::NormDn;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
@@ -226,6 +227,12 @@ impl<'a, R: Records> Groups<'a, R> {
             Resolved::Found { id } => Some(id),
             Resolved::Missing { .. } | Resolved::Root => None,
         })
+    }
+
+    /// Returns the base of `url`. The root stands in for a name above a suffix.
+    pub(crate) fn base_of(&self, url: &MemberUrl) -> Result<Option<u64>, DirectoryError> {
+        let is_above = self.source.contexts.iter().any(|own| own.norm != url.base && own.norm.is_under(&url.base));
+        if is_above { Ok(Some(ROOT_ID)) } else { self.find(&url.base.key()) }
     }
 
     /// Returns the entry that the value `dn` names.

@@ -45,7 +45,7 @@ impl<'a> Parent<'a> {
     }
 
     /// Returns the parent's normalised DN, or `None` for the root.
-    fn norm(&self) -> Result<Option<&NormDn>, DirectoryError> {
+    pub(crate) fn norm(&self) -> Result<Option<&NormDn>, DirectoryError> {
         Ok(self.ancestry()?.and_then(|ancestry| ancestry.norm(self.view.schema())))
     }
 

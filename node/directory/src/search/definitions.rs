@@ -21,9 +21,7 @@ impl ReadView {
                     Ok(url) if is_never(&url.filter, true) => {
                         "its filter cannot match; check the names of its attributes and its values".to_owned()
                     }
-                    Ok(url) if !url.base.is_root() && groups.find(&url.base.key())?.is_none() => {
-                        "its base does not exist".to_owned()
-                    }
+                    Ok(url) if groups.base_of(&url)?.is_none() => "its base does not exist".to_owned(),
                     Ok(_) => continue,
                 };
                 found.push((self.dn_of(group)?.unwrap_or_default(), format!("a member URL is ignored: {why}")));

@@ -12,6 +12,7 @@ use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::name::Rdns;
 use crate::tree::records::Published;
+use crate::tree::scope::Scope;
 use crate::tree::stored;
 use crate::tree::tables::{self, ID2ENTRY, ROOT_ID};
 use bindery_model::dn::NormDn;
@@ -115,7 +116,7 @@ impl GroupPlanner<'_> {
     fn selectable(&self, group: u64, budget: &mut u64) -> Result<Option<IdSet>, DirectoryError> {
         let mut ids = Union::default();
         for url in self.groups.urls(group)? {
-            let Some(base) = self.base_of(url)? else { continue };
+            let Some(base) = self.groups.base_of(url)? else { continue };
             let Some(more) = self.url_candidates(url, base)?.filter(|more| more.len() < *budget) else {
                 return Ok(None);
             };
@@ -123,10 +124,6 @@ impl GroupPlanner<'_> {
             ids.add(&more);
         }
         Ok(Some(ids.finish()))
-    }
-
-    fn base_of(&self, url: &MemberUrl) -> Result<Option<u64>, DirectoryError> {
-        if url.base.is_root() { Ok(Some(ROOT_ID)) } else { self.view.id_of(&url.base) }
     }
 
     /// Returns `None` if every entry is a candidate.
@@ -165,7 +162,7 @@ impl GroupPlanner<'_> {
         };
         let store = &self.view.store;
         for url in self.groups.urls(group)? {
-            let Some(base) = self.base_of(url)? else { continue };
+            let Some(base) = self.groups.base_of(url)? else { continue };
             let Some(ids) = self.url_candidates(url, base)? else {
                 unindexed.push((url, base));
                 continue;
@@ -195,6 +192,10 @@ impl GroupPlanner<'_> {
         let is_in_scope = match parent.id {
             // A suffix is a child of the root, although its name may have several levels.
             ROOT_ID => NormDn::parse(entry.rdn(), schema).is_some_and(|name| url.scope.contains(&url.base, &name)),
+            _ if base == ROOT_ID => {
+                matches!(url.scope, Scope::Subtree | Scope::Subordinates)
+                    && parent.norm()?.is_some_and(|name| name.is_under(&url.base))
+            }
             _ => parent.has_in_scope(id, base, url.scope)?,
         };
         let is_selected = is_in_scope

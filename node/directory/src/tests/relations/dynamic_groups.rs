@@ -25,7 +25,7 @@ fn the_members_are_the_entries_that_show_the_group() {
     let (mut random, mut sizes) = (Random(0), BTreeSet::new());
     for _ in 0..100 {
         let urls = [(); 2].map(|()| {
-            let base = random.pick(["", TOP, &outer, &inner, ANN, "ou=missing,dc=example,dc=com"]).unwrap();
+            let base = random.pick(["", "dc=com", TOP, &outer, &inner, ANN, "ou=missing,dc=example,dc=com"]).unwrap();
             let scope = random.pick(["base", "one", "sub", "children"]).unwrap();
             let filter = random.pick(["", "(objectClass=person)", "(|(uid=P1)(ou=inner))", "(!(uid=p2))"]).unwrap();
             format!("ldap:///{base}??{scope}?{filter}")
