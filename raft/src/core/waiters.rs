@@ -20,6 +20,21 @@ pub(crate) struct AppliedWaiters {
     state: Mutex<State>,
 }
 
+/// Removes a wait that is given up. In a quiet directory, a sync client does that every second.
+struct Waiting<'a> {
+    state: &'a Mutex<State>,
+    key: (u64, u64),
+    receiver: oneshot::Receiver<()>,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if !self.receiver.is_terminated() {
+            self.state.lock().waiting.remove(&self.key);
+        }
+    }
+}
+
 impl AppliedWaiters {
     pub fn applied(&self) -> Option<u64> {
         self.state.lock().applied.checked_sub(1)
@@ -48,7 +63,7 @@ impl AppliedWaiters {
 
     /// Waits until `index` is applied. Returns `false` if the node stops first.
     pub async fn wait(&self, index: u64) -> bool {
-        let receiver = {
+        let mut waiting = {
             let mut state = self.state.lock();
             if state.applied > index {
                 return true;
@@ -57,12 +72,31 @@ impl AppliedWaiters {
                 return false;
             }
             let (sender, receiver) = oneshot::channel();
-            let id = state.next_id;
+            let key = (index, state.next_id);
             state.next_id += 1;
-            // A cancelled wait leaves its sender here until the index is applied.
-            state.waiting.insert((index, id), sender);
-            receiver
+            state.waiting.insert(key, sender);
+            Waiting { state: &self.state, key, receiver }
         };
-        receiver.await.is_ok()
+        (&mut waiting.receiver).await.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_that_times_out_removes_only_itself() {
+        let waiters = AppliedWaiters::default();
+        let impatient = async {
+            for _ in 0..3 {
+                assert!(tokio::time::timeout(Duration::from_secs(1), waiters.wait(7)).await.is_err());
+            }
+            assert_eq!(waiters.state.lock().waiting.len(), 1);
+            waiters.advance(7);
+        };
+        assert!(tokio::join!(waiters.wait(7), impatient).0);
     }
 }
