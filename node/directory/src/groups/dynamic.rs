@@ -57,7 +57,10 @@ impl DynamicGroups {
         }
         let mut urls = Vec::new();
         for kind in source.url_kinds() {
-            urls.append(&mut source.urls_as(kind, group)?);
+            source.any_url(kind, group, |url| {
+                urls.push(url);
+                false
+            })?;
         }
         Ok(cell.get_or_init(|| urls))
     }
@@ -101,16 +104,15 @@ impl<R: Records> GroupSource<'_, R> {
         MemberUrl::parse(text, self.rules, self.schema)
     }
 
-    /// Returns the usable URLs that `group` has as a group of this kind.
-    pub(super) fn urls_as(&self, kind: &GroupKind, group: u64) -> Result<Vec<MemberUrl>, DirectoryError> {
-        let mut urls = Vec::new();
-        if self.is_of_kind(group, kind)? {
-            self.any_listed(group, kind, |text| {
-                urls.extend(self.parse_url(text));
-                false
-            })?;
-        }
-        Ok(urls)
+    /// Returns whether `visit` accepts a usable URL that `group` has as a group of this kind.
+    pub(super) fn any_url(
+        &self,
+        kind: &GroupKind,
+        group: u64,
+        mut visit: impl FnMut(MemberUrl) -> bool,
+    ) -> Result<bool, DirectoryError> {
+        Ok(self.is_of_kind(group, kind)?
+            && self.any_listed(group, kind, |text| self.parse_url(text).is_ok_and(&mut visit))?)
     }
 
     fn url_kinds(&self) -> impl Iterator<Item = &GroupKind> {

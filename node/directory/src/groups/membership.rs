@@ -14,6 +14,7 @@ use crate::index::record::{Kind, ORDERED_MAX, record_key};
 use crate::tree::dit::{self, Resolved};
 use crate::tree::full_entry;
 use crate::tree::records::Records;
+use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
 use bindery_model::dn::NormDn;
 use bindery_model::filter::{AttributeTest, EntryValues};
@@ -133,7 +134,7 @@ impl<'a, R: Records> Groups<'a, R> {
                 }
             }
         }
-        self.any_url_selects(group, member)
+        self.is_selected_by_any(self.urls(group)?, &name, member)
     }
 
     /// Returns the groups that contain the stored entry `id` directly.
@@ -192,8 +193,7 @@ impl<'a, R: Records> Groups<'a, R> {
     pub(crate) fn selects_as(&self, kind: &GroupKind, group: u64, id: u64) -> Result<bool, DirectoryError> {
         self.with_member(id, |member| {
             let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
-            let urls = self.source.urls_as(kind, group)?;
-            Ok(urls.iter().any(|url| url.selects(&name, member.values, self.source.schema)))
+            self.source.any_url(kind, group, |url| url.selects(&name, member.values, self.source.schema))
         })
     }
 
@@ -231,7 +231,7 @@ impl<'a, R: Records> Groups<'a, R> {
 
     /// Returns the base of `url`. The root stands in for a name above a suffix.
     pub(crate) fn base_of(&self, url: &MemberUrl) -> Result<Option<u64>, DirectoryError> {
-        let is_above = self.source.contexts.iter().any(|own| own.norm != url.base && own.norm.is_under(&url.base));
+        let is_above = self.source.contexts.iter().any(|own| Scope::Subordinates.contains(&url.base, &own.norm));
         if is_above { Ok(Some(ROOT_ID)) } else { self.find(&url.base.key()) }
     }
 
@@ -350,20 +350,33 @@ impl<'a, R: Records> Groups<'a, R> {
     }
 
     fn any_url_selects(&self, group: u64, member: &Member<'_>) -> Result<bool, DirectoryError> {
-        let (urls, schema) = (self.urls(group)?, self.source.schema);
-        // A single filter is cheaper than the name, and most entries fail it.
-        if urls.len() <= 1 && !urls.iter().any(|url| url.matches(member.values, schema)) {
-            return Ok(false);
+        let name = || (member.dn)().map(|dn| self.normalize(&dn));
+        match self.urls(group)? {
+            [] => Ok(false),
+            // Most entries fail the filter, and a short one is cheaper than the name.
+            [url] if url.is_short => Ok(url.matches(member.values, self.source.schema)
+                && name()?.is_some_and(|name| url.scope.contains(&url.base, &name))
+                && self.may_test(url, member)?),
+            urls => name()?.map_or(Ok(false), |name| self.is_selected_by_any(urls, &name, member)),
         }
-        let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(false) };
-        urls.iter().try_fold(false, |found, url| Ok(found || self.is_selected(url, &name, member)?))
+    }
+
+    fn is_selected_by_any(
+        &self,
+        urls: &[MemberUrl],
+        name: &NormDn,
+        member: &Member<'_>,
+    ) -> Result<bool, DirectoryError> {
+        urls.iter().try_fold(false, |found, url| Ok(found || self.is_selected(url, name, member)?))
     }
 
     fn is_selected(&self, url: &MemberUrl, name: &NormDn, member: &Member<'_>) -> Result<bool, DirectoryError> {
-        match (url.selects(name, member.values, self.source.schema), self.visibility, member.id) {
-            (true, Some(visibility), Some(id)) => visibility.may_search(id, &url.tested),
-            (selected, visibility, _) => Ok(selected && visibility.is_none()),
-        }
+        Ok(url.selects(name, member.values, self.source.schema) && self.may_test(url, member)?)
+    }
+
+    fn may_test(&self, url: &MemberUrl, member: &Member<'_>) -> Result<bool, DirectoryError> {
+        let Some(visibility) = self.visibility else { return Ok(true) };
+        member.id.map_or(Ok(false), |id| visibility.may_search(id, &url.tested))
     }
 
     fn with_member<T>(

@@ -9,6 +9,8 @@ use percent_encoding::percent_decode_str;
 
 /// Limits the filter, which runs for every entry whose `memberOf` is read.
 const URL_BYTES_MAX: usize = 8 << 10;
+/// A filter with this many items takes about as long as normalising a DN.
+const SHORT_ITEMS_MAX: usize = 8;
 
 /// The parts of an LDAP URL that names no host.
 #[derive(Debug, Clone)]
@@ -48,6 +50,8 @@ pub(crate) struct MemberUrl {
     pub(crate) filter: ResolvedFilter,
     /// The attributes that the filter tests.
     pub(crate) tested: Vec<AttrId>,
+    /// See [`SHORT_ITEMS_MAX`].
+    pub(super) is_short: bool,
 }
 
 impl MemberUrl {
@@ -63,9 +67,10 @@ impl MemberUrl {
         let base = Dn::parse(&url.base).and_then(|dn| dn.normalize(schema)).map_err(|error| error.to_string())?;
         let (scope, filter) =
             (url.scope, Filter::parse(&url.filter).map_err(|error| error.to_string())?.resolve(schema));
-        let (mut tested, mut is_computed) = (Vec::new(), rules.are_tested_by(&filter));
+        let (mut tested, mut items, mut is_computed) = (Vec::new(), 0, rules.are_tested_by(&filter));
         filter.for_each_item(&mut |test, _| {
             tested.extend(&test.ids);
+            items += 1;
             is_computed |= test.dn_attributes || test.named == schema.attribute_id(b"entryDN");
         });
         if is_computed {
@@ -73,7 +78,7 @@ impl MemberUrl {
         }
         tested.sort_unstable();
         tested.dedup();
-        Ok(MemberUrl { base, scope, filter, tested })
+        Ok(MemberUrl { base, scope, filter, tested, is_short: items <= SHORT_ITEMS_MAX })
     }
 
     pub(crate) fn selects(&self, name: &NormDn, values: &dyn EntryValues, schema: &Schema) -> bool {

@@ -35,7 +35,7 @@ impl UrlIndex {
         }
         let (mut by_value, mut others) = (BTreeMap::<_, ByKey>::new(), Vec::new());
         for (at, (_, url)) in urls.iter().enumerate() {
-            let Some((_, items)) = required(&url.filter, &mut |item| uses[&item]) else {
+            let Some((_, items)) = required(&url.filter, &mut |item| uses.get(&item).copied().unwrap_or(1)) else {
                 others.push(at);
                 continue;
             };
