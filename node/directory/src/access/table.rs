@@ -178,8 +178,12 @@ impl Table {
 
     /// Returns whether the client may read the entry, and search every value of `attributes`.
     pub(crate) fn may_search_all(&self, attributes: &[AttrId]) -> bool {
-        self.entry.has(Rights::READ)
-            && attributes.iter().all(|id| self.variants(*id).all(|own| own.has(Rights::SEARCH)))
+        self.entry.has(Rights::READ) && self.may_search_values(attributes)
+    }
+
+    /// Returns whether the client may search every value of `attributes`.
+    pub(crate) fn may_search_values(&self, attributes: &[AttrId]) -> bool {
+        attributes.iter().all(|id| self.variants(*id).all(|own| own.has(Rights::SEARCH)))
     }
 
     /// Returns the range of the rights on the values of an attribute.

@@ -228,23 +228,11 @@ impl ReadView {
             return Ok(listed.and(aliases));
         }
         let mut found = Vec::new();
-        for id in aliases.iter_from(0) {
-            found.extend(self.is_below(id, root, scope)?.then_some(id));
+        for id in aliases.iter_from(0).filter(|id| *id != root) {
+            let Some(record) = dit::parent_record(&self.store, id)? else { continue };
+            found.extend(Parent::with_id(self, record.parent).has_in_scope(id, root, scope)?.then_some(id));
         }
         Ok(IdSet::from_sorted(found))
-    }
-
-    /// Returns whether entry `id` is in `scope` of `root`, not counting `root` itself.
-    fn is_below(&self, id: u64, root: u64, scope: Scope) -> Result<bool, DirectoryError> {
-        let Some(parent) = dit::parent_record(&self.store, id)?.map(|record| record.parent) else { return Ok(false) };
-        Ok(match scope {
-            Scope::Base => false,
-            Scope::OneLevel => parent == root,
-            Scope::Subtree | Scope::Subordinates => {
-                root == ROOT_ID
-                    || parent != ROOT_ID && self.ancestry(parent)?.is_some_and(|ancestry| ancestry.is_within(root))
-            }
-        })
     }
 
     /// Returns the id of the final target of alias `id`.

@@ -29,7 +29,11 @@ pub(crate) struct Parent<'a> {
 
 impl<'a> Parent<'a> {
     pub(crate) fn new(view: &'a ReadView, child: &StoredEntry<'_>) -> Parent<'a> {
-        Parent { view, id: child.parent(), ancestry: OnceCell::new() }
+        Parent::with_id(view, child.parent())
+    }
+
+    pub(crate) fn with_id(view: &'a ReadView, id: u64) -> Parent<'a> {
+        Parent { view, id, ancestry: OnceCell::new() }
     }
 
     /// Returns the parent's ancestry, or `None` if the parent is the root or is missing.
@@ -207,8 +211,7 @@ impl<R: Records, N: Fn() -> Result<String, DirectoryError>> EntryValues for Cand
         visit: &mut dyn FnMut(AttrId, &[u8]) -> bool,
     ) -> bool {
         // A lookup in a large group must not turn into a scan because of a rule about writes.
-        let is_open = |id: &AttrId| self.rights.variants(*id).all(|own| own.has(Rights::SEARCH));
-        if self.is_detailed(test) && !test.ids.iter().all(is_open) {
+        if self.is_detailed(test) && !self.rights.may_search_values(&test.ids) {
             return self.any_value(test, visit);
         }
         self.whole.any_equal(test, rule, key, visit) || self.any_virtual(test, visit)
