@@ -45,8 +45,6 @@ enum Place {
 pub(crate) struct Asker<'a, R> {
     rules: &'a AccessRules,
     client: Client<'a, R>,
-    /// See [`Asker::remembering`].
-    version: Option<u64>,
     /// Simple rules never need it.
     learned: OnceCell<Rc<Learned>>,
 }
@@ -71,13 +69,14 @@ impl Deref for Granted<'_> {
 impl<'a, R: Records> Asker<'a, R> {
     pub(crate) fn new(rules: &'a AccessRules, identity: &'a Identity, lookup: Lookup<'a, R>) -> Asker<'a, R> {
         let client = Client::new(identity, lookup, rules.by_text);
-        Asker { rules, client, version: None, learned: OnceCell::new() }
+        Asker { rules, client, learned: OnceCell::new() }
     }
 
     /// Shares the results with the client's other requests. All askers that get the same `version`
-    /// must read the same records, and their rules must live as long as that version.
-    pub(crate) fn remembering(self, version: u64) -> Asker<'a, R> {
-        Asker { version: Some(version), ..self }
+    /// must read the same published records, and their rules must live as long as that version.
+    pub(crate) fn remembering(mut self, version: u64) -> Asker<'a, R> {
+        self.client.version = Some(version);
+        self
     }
 
     /// Uses the groups that other requests have found in the same records.
@@ -89,7 +88,7 @@ impl<'a, R: Records> Asker<'a, R> {
     fn learned(&self) -> &Learned {
         let (rules, identity, peer) = (std::ptr::from_ref(self.rules).addr(), self.identity(), self.client.lookup.peer);
         let recall = |version| Learned::recall(Key { version, rules, identity, peer });
-        self.learned.get_or_init(|| self.version.map_or_else(Rc::default, recall))
+        self.learned.get_or_init(|| self.client.version.map_or_else(Rc::default, recall))
     }
 
     pub(crate) fn identity(&self) -> &'a Identity {
@@ -100,8 +99,7 @@ impl<'a, R: Records> Asker<'a, R> {
         if self.fixed(None, self.rules.plain()).is_some() {
             return Ok(Dependence::default());
         }
-        let holds = (0..self.rules.who.len()).map(|test| Ok(self.holds(test, None)? == Some(true)));
-        Ok(Dependence::of(self.rules, &holds.collect::<Result<Vec<_>, DirectoryError>>()?))
+        Dependence::of(self.rules, |test| Ok(self.holds(test, None)? == Some(true)))
     }
 
     /// Picks the client's table for entry `id` from precomputed ones.
@@ -127,10 +125,17 @@ impl<'a, R: Records> Asker<'a, R> {
 
     /// Works like [`Self::on_id`], but reads the entry only if the rules for `name` may need it.
     pub(crate) fn on_named(&self, id: u64, name: &NormDn) -> Result<Granted<'a>, DirectoryError> {
-        if !self.has_zones() {
-            return self.on_id(id);
-        }
-        self.on_id_in(id, self.place(self.rules.targets.zone(name), name.rdns()))
+        self.on_id_in(id, self.place_of(name))
+    }
+
+    /// Works like [`Self::on`], for an entry whose DN is already normalised.
+    pub(crate) fn on_with_name(&self, subject: &Subject<'_>, name: &NormDn) -> Result<Granted<'a>, DirectoryError> {
+        self.on_subject_in(subject, self.place_of(name))
+    }
+
+    #[inline]
+    fn place_of(&self, name: &NormDn) -> Place {
+        if self.has_zones() { self.place(self.rules.targets.zone(name), name.rdns()) } else { self.only_place() }
     }
 
     /// Works like [`Self::on`], but rarely parses the entry's DN, unless `parent` or `rdn` returns

@@ -2,20 +2,22 @@
 
 use super::condition::{WhoTest, lists_urls};
 use super::identity::Identity;
+use super::listing::{Listing, equality};
 use super::name::{NameTest, TestedName, expanded, is_below, normal_name, normal_text};
 use super::peer::Peer;
 use super::set::{Scene, Set};
 use crate::error::DirectoryError;
 use crate::groups::{GroupCache, GroupRules, GroupSource, Groups, Member, Repair, WithGroups};
+use crate::index::Indexes;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::full_entry;
 use crate::tree::naming_context::NamingContext;
 use crate::tree::records::Records;
 use bindery_model::dn::{Dn, NormDn};
-use bindery_model::filter::{Assertion, AttributeTest, EntryValues, Filter, ResolvedFilter, Tri};
+use bindery_model::filter::{AttributeTest, EntryValues, Tri};
 use bindery_model::schema::{AttrId, Schema};
 use regex::Captures;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 
 /// The expanded groups that a request remembers. Neighbouring entries mostly yield the same few.
@@ -26,6 +28,7 @@ pub(crate) struct Lookup<'a, R> {
     pub(crate) records: &'a R,
     pub(crate) schema: &'a Schema,
     pub(crate) contexts: &'a [NamingContext],
+    pub(crate) indexes: &'a Indexes,
     pub(crate) repairs: &'a [Repair],
     /// Set if the rules depend on computed membership.
     pub(crate) groups: Option<GroupSource<'a, R>>,
@@ -60,6 +63,8 @@ impl<'s> Matched<'s> {
 pub(super) struct Client<'a, R> {
     pub(super) identity: &'a Identity,
     pub(super) lookup: Lookup<'a, R>,
+    /// Set if the records are a published version. The indexes of a transaction lag behind it.
+    pub(super) version: Option<u64>,
     by_text: bool,
     /// Computed on first use, since simple rules do not need it.
     name: OnceCell<TestedName>,
@@ -68,6 +73,8 @@ pub(super) struct Client<'a, R> {
     group_cache: GroupCache,
     /// Whether the client is in a group, by its DN, class and attribute. The newest comes first.
     made_groups: RefCell<VecDeque<([String; 3], bool)>>,
+    /// The one that was used last. Most rules know only one kind of group.
+    listing: Cell<Option<Box<Listing>>>,
 }
 
 impl<'a, R: Records> Client<'a, R> {
@@ -76,11 +83,13 @@ impl<'a, R: Records> Client<'a, R> {
         Client {
             identity,
             lookup,
+            version: None,
             by_text,
             name: OnceCell::new(),
             shared_groups: None,
             group_cache: GroupCache::default(),
             made_groups: RefCell::default(),
+            listing: Cell::default(),
         }
     }
 
@@ -143,7 +152,7 @@ impl<'a, R: Records> Client<'a, R> {
             },
             (WhoTest::OwnLevel(levels), _, Some(entry)) => self.is_relative(entry.subject, *levels)?,
             (WhoTest::Attribute(name), Some(dn), Some(entry)) => {
-                names(name, dn).resolve(schema).evaluate(schema, entry.subject.values) == Tri::True
+                equality(name, dn, schema).evaluate(schema, entry.subject.values) == Tri::True
             }
             (WhoTest::Made(pattern), _, Some(entry)) => {
                 entry.captures().zip(self.name()).is_some_and(|(captures, name)| {
@@ -223,7 +232,7 @@ impl<'a, R: Records> Client<'a, R> {
     }
 
     fn is_member(&self, group: &NormDn, class: &str, attribute: &str, dn: &str) -> Result<bool, DirectoryError> {
-        let Lookup { records, schema, contexts, .. } = self.lookup;
+        let Lookup { records, schema, contexts, repairs, indexes, .. } = self.lookup;
         let Resolved::Found { id } = dit::resolve(records, contexts, group)? else { return Ok(false) };
         if lists_urls(attribute, schema) {
             let Some(groups) = self.groups() else { return Ok(false) };
@@ -231,25 +240,14 @@ impl<'a, R: Records> Client<'a, R> {
             let (Ok(kind), Some(member)) = (kind, groups.find_dn(dn.as_bytes())?) else { return Ok(false) };
             return groups.selects_as(&kind, id, member);
         }
-        let filter = Filter::And(vec![names("objectClass", class), names(attribute, dn)]).resolve(schema);
-        let is_listed = |filter: &ResolvedFilter| {
-            self.with_stored(id, |group| Ok(filter.evaluate(schema, group.values) == Tri::True))
+        let (kind, indexes) = ([class, attribute], self.version.map(|_| indexes));
+        let listing = match self.listing.take().filter(|last| last.kind == kind) {
+            Some(last) => last,
+            None => Box::new(Listing::new(kind, dn, (records, indexes), repairs, schema)?),
         };
-        if is_listed(&filter)? {
-            return Ok(true);
-        }
-        // Just after a rename, the group may still list the client's former name.
-        if let ResolvedFilter::And(mut items) = filter
-            && let Some(ResolvedFilter::Item { assertion: Assertion::Equality { key, .. }, .. }) = items.last_mut()
-            && let Some(former) = self.lookup.repairs.iter().find_map(|repair| repair.former(key))
-        {
-            *key = former;
-            return is_listed(&ResolvedFilter::And(items));
-        }
-        Ok(false)
+        let is_listed = listing.candidates.as_ref().is_none_or(|ids| ids.contains(id))
+            && self.with_stored(id, |group| Ok(listing.filter.evaluate(schema, group.values) == Tri::True))?;
+        self.listing.set(Some(listing));
+        Ok(is_listed)
     }
-}
-
-fn names(attribute: &str, value: &str) -> Filter {
-    Filter::Equality { description: attribute.into(), value: value.into() }
 }

@@ -1,6 +1,6 @@
 //! Says which changes of an entry can change one client's rights on it.
 
-use super::compiled::AccessRules;
+use super::compiled::{AccessRules, Compiled, Step};
 use super::condition::WhoTest;
 use super::name::NameTest;
 use super::rule::Then;
@@ -17,27 +17,39 @@ pub(crate) struct Dependence<'a> {
 }
 
 impl<'a> Dependence<'a> {
-    /// `holds` marks the conditions that the client meets on every entry.
-    pub(super) fn of(rules: &'a AccessRules, holds: &[bool]) -> Dependence<'a> {
+    /// `holds` tells whether the client meets a condition on every entry. That can mean reading a
+    /// group, so it is called only where the answer matters.
+    pub(super) fn of<E>(rules: &'a AccessRules, holds: impl Fn(usize) -> Result<bool, E>) -> Result<Dependence<'a>, E> {
+        let is_of_entry = |test: &&usize| rules.who[**test].is_of_entry();
+        let may_apply =
+            |step: &Step| step.who.iter().try_fold(true, |all, test| Ok(all && (is_of_entry(&test) || holds(*test)?)));
+        let applies_everywhere = |rule: &Compiled| {
+            for step in &rule.by {
+                if may_apply(step)? {
+                    return Ok(step.then == Then::Stop && !step.who.iter().any(|test| is_of_entry(&test)));
+                }
+            }
+            Ok(false)
+        };
         let mut found = Dependence::default();
-        for rule in &rules.rules {
-            let may_hold = |test: &usize| holds[*test] || rules.who[*test].is_of_entry();
-            let mut steps = rule.by.iter().filter(|step| step.who.iter().all(may_hold));
-            let tests = steps.clone().flat_map(|step| &step.who).map(|test| &rules.who[*test]);
+        for (at, rule) in rules.rules.iter().enumerate() {
             found.on_values |= rule.filter.is_some();
-            for test in tests.filter(|test| test.is_of_entry()).map(WhoTest::bare) {
-                found.on_values |= matches!(test, WhoTest::Attribute(_) | WhoTest::Set { .. });
-                found.on_position |= matches!(test, WhoTest::OwnLevel(_));
+            for step in &rule.by {
+                for test in step.who.iter().filter(is_of_entry) {
+                    match rules.who[*test].bare() {
+                        WhoTest::Attribute(_) | WhoTest::Set { .. } => found.on_values |= may_apply(step)?,
+                        WhoTest::OwnLevel(_) => found.on_position |= may_apply(step)?,
+                        _ => {}
+                    }
+                }
             }
             found.names.extend(&rule.name);
             // A replica's account usually has such a rule at the top, and never gets further.
-            if rule.covers_everything()
-                && steps.next().is_some_and(|step| step.then == Then::Stop && step.who.iter().all(|test| holds[*test]))
-            {
+            if at + 1 < rules.rules.len() && rule.covers_everything() && applies_everywhere(rule)? {
                 break;
             }
         }
-        found
+        Ok(found)
     }
 
     /// Returns whether other rules may apply to a subtree once it has moved from `old` to `new`.

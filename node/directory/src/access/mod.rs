@@ -5,8 +5,8 @@
 //! * `compiled` resolves the rules against a schema. It uses `name`, `covered` and `value` for the
 //!   part after `to`, and `condition`, `peer`, `set` and `template` for the part after `by`.
 //! * `asker` evaluates them for the `identity` of a request. `targets` and `patterns` find the
-//!   rules that match an entry, `client` tests their conditions, and `table` holds the result.
-//!   `shared` keeps the results that hold for many clients, and `learned` those for one.
+//!   rules that match an entry, `client` and `listing` test their conditions, and `table` holds
+//!   the result. `shared` keeps what holds for many clients, and `learned` what holds for one.
 //! * `require` has checks that operations share. `limits` reuses the matching for search limits,
 //!   `mapping` for the names of SASL clients, and `delegation` for proxied authorization.
 //!
@@ -24,6 +24,7 @@ mod dependence;
 mod identity;
 mod learned;
 mod limits;
+mod listing;
 mod mapping;
 mod name;
 mod parse;

@@ -47,17 +47,18 @@ pub(crate) struct Batch {
 
 /// Returns the id of the entry `name`. An entry hidden from the requester is reported as missing.
 pub(crate) fn find(batch: &Batch, context: &Context, name: &Name) -> Result<u64, Stop> {
-    find_with_rights(batch, context, name).map(|(id, _)| id)
+    find_with_rights(batch, context, &batch.asker(&context.identity), name).map(|(id, _)| id)
 }
 
 /// Works like [`find`], and also returns the requester's rights on the entry.
 pub(crate) fn find_with_rights<'a>(
-    batch: &'a Batch,
-    context: &'a Context,
+    batch: &Batch,
+    context: &Context,
+    asker: &Asker<'a, WriteTxn>,
     name: &Name,
 ) -> Result<(u64, Granted<'a>), Stop> {
     let (nearest, missing) = match dit::resolve(&batch.txn, batch.config.settings.naming_contexts(), &name.norm)? {
-        Resolved::Found { id } => match batch.asker(&context.identity).on_id(id)? {
+        Resolved::Found { id } => match asker.on_id(id)? {
             rights if rights.discloses_entry() => return Ok((id, rights)),
             _ => (Some(id), 0),
         },
@@ -69,6 +70,24 @@ pub(crate) fn find_with_rights<'a>(
     };
     let matched = batch.nearest_known(context, name, nearest, missing)?;
     Err(OpError::no_such_object(matched, format!("{} does not exist", name.dn)).into())
+}
+
+/// Requires the rights `wanted` on the `children` pseudo-attribute of `parent`. Only the
+/// administrator may add or delete directly below the root.
+pub(crate) fn require_children(
+    context: &Context,
+    asker: &Asker<'_, WriteTxn>,
+    parent: u64,
+    wanted: Rights,
+) -> Result<(), Stop> {
+    if context.identity == Identity::Admin {
+        return Ok(());
+    }
+    if parent == ROOT_ID {
+        return context.require_admin("add or delete the entry of a naming context").map_err(Stop::from);
+    }
+    let rights = asker.on_id(parent)?;
+    if rights.children.has(wanted) { Ok(()) } else { Err(no_access("change what is below the entry above").into()) }
 }
 
 impl Batch {
@@ -151,19 +170,6 @@ impl Batch {
             missing += 1;
         }
         Ok(None)
-    }
-
-    /// Requires the rights `wanted` on the `children` pseudo-attribute of `parent`. Only the
-    /// administrator may add or delete directly below the root.
-    pub(crate) fn require_children(&self, context: &Context, parent: u64, wanted: Rights) -> Result<(), Stop> {
-        if context.identity == Identity::Admin {
-            return Ok(());
-        }
-        if parent == ROOT_ID {
-            return context.require_admin("add or delete the entry of a naming context").map_err(Stop::from);
-        }
-        let rights = self.asker(&context.identity).on_id(parent)?;
-        if rights.children.has(wanted) { Ok(()) } else { Err(no_access("change what is below the entry above").into()) }
     }
 
     /// Buffers the index changes of one entry. `old` is `None` for an add, `new` for a delete.

@@ -146,6 +146,7 @@ impl Configuration {
             records,
             schema: &self.schema,
             contexts: self.settings.naming_contexts(),
+            indexes: &self.indexes,
             repairs,
             groups: self.group_source(records, repairs),
             peer: None,

@@ -1,7 +1,7 @@
 //! Adds a block of up to 1,000 entries atomically. A single add is a block of one.
 
 use crate::access::{self, Identity, Rights, Subject, Table};
-use crate::change::batch::Batch;
+use crate::change::batch::{Batch, require_children};
 use crate::change::context::Context;
 use crate::change::new_entry::{Origin, Spelled, checked, given, naming_context, stored_rdn};
 use crate::change::operational::{Maker, Operational};
@@ -221,7 +221,7 @@ impl<'a> Plan<'a> {
     fn place(&self, batch: &Batch, name: &Name) -> Result<Slot, Stop> {
         let context = naming_context(&batch.config.settings, name)?;
         if context.norm == name.norm {
-            batch.require_children(self.context, ROOT_ID, Rights::ADD)?;
+            require_children(self.context, &batch.asker(&self.context.identity), ROOT_ID, Rights::ADD)?;
             let key = tables::dn_key(ROOT_ID, &suffix_rdn_key(&name.norm));
             return Ok(match self.lookup(batch, &key)? {
                 Some(id) => Slot::Existing { id },
@@ -229,7 +229,7 @@ impl<'a> Plan<'a> {
             });
         }
         let parent = self.parent(batch, name, &context.norm)?;
-        batch.require_children(self.context, parent, Rights::ADD)?;
+        require_children(self.context, &batch.asker(&self.context.identity), parent, Rights::ADD)?;
         let leaf = name.norm.rdns().first().map(|rdn| rdn.as_bytes()).unwrap_or_default();
         let key = tables::dn_key(parent, leaf);
         Ok(match self.lookup(batch, &key)? {

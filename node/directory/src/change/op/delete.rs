@@ -1,6 +1,6 @@
 //! Delete (RFC 4511 4.8), and incremental deletion of subtrees.
 
-use crate::access::{self, Identity, Rights};
+use crate::access::{self, Asker, Identity, Rights};
 use crate::change::batch::{self, Batch, UNDO_BYTES_MAX};
 use crate::change::context::Context;
 use crate::change::recording::Changed;
@@ -12,6 +12,7 @@ use crate::tree::name::Name;
 use crate::tree::stored;
 use crate::tree::tables::{self, DN, PARENT};
 use bindery_model::dn::NormDn;
+use bindery_store::WriteTxn;
 
 /// A client's delete request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +36,8 @@ pub fn prepare(view: &ReadView, identity: &Identity, request: DeleteRequest) -> 
 
 pub(crate) fn apply(batch: &mut Batch, context: &Context, delete: Delete) -> Result<Done, Stop> {
     access::require_known(&batch.txn, &context.identity)?;
-    access::require_tree_access(&context.identity, &batch.asker(&context.identity), Rights::DELETE, "delete entries")?;
+    let asker = batch.asker(&context.identity);
+    access::require_tree_access(&context.identity, &asker, Rights::DELETE, "delete entries")?;
     let can_take_back = batch.state.feature_level >= PROTOCOL_LEVEL;
     if delete.subtree && !can_take_back {
         // The rules may protect any descendant, and a late refusal would leave the subtree half
@@ -43,10 +45,10 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, delete: Delete) -> Res
         context.require_admin("delete whole subtrees; delete the entries one by one, leaves first")?;
     }
     let name = Name::parse(&delete.dn, &batch.config.schema)?;
-    let id = batch::find(batch, context, &name)?;
+    let (id, rights) = batch::find_with_rights(batch, context, &asker, &name)?;
     let record = dit::parent_record(&batch.txn, id)?
         .ok_or_else(|| DirectoryError::inconsistent(format!("entry {id} has no parent record")))?;
-    require_rights(batch, context, id, record.parent)?;
+    require_rights(context, asker, rights.entry, record.parent)?;
     let mut below = Done::default();
     if record.children > 0 && delete.subtree {
         below = delete_below(batch, context, id)?;
@@ -65,11 +67,11 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, delete: Delete) -> Res
     Ok(Done { entry_id: id, entries: below.entries + 1, repair, ..Done::default() })
 }
 
-fn require_rights(batch: &Batch, context: &Context, id: u64, parent: u64) -> Result<(), Stop> {
-    if !batch.asker(&context.identity).on_id(id)?.entry.has(Rights::DELETE) {
+fn require_rights(context: &Context, asker: Asker<'_, WriteTxn>, on_entry: Rights, parent: u64) -> Result<(), Stop> {
+    if !on_entry.has(Rights::DELETE) {
         return Err(access::no_access("delete this entry").into());
     }
-    batch.require_children(context, parent, Rights::DELETE)
+    batch::require_children(context, &asker, parent, Rights::DELETE)
 }
 
 /// Removes an entry that has no children.
@@ -113,7 +115,9 @@ fn delete_below(batch: &mut Batch, context: &Context, top: u64) -> Result<Done, 
             break;
         };
         let parent = path.last().map_or(top, |(id, _)| *id);
-        require_rights(batch, context, id, parent).map_err(|stop| match stop {
+        let asker = batch.asker(&context.identity);
+        let on_entry = asker.on_id(id)?.entry;
+        require_rights(context, asker, on_entry, parent).map_err(|stop| match stop {
             Stop::Refused { .. } => access::no_access("delete an entry below this one").into(),
             failed => failed,
         })?;

@@ -102,7 +102,7 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, modify: Modify) -> Res
 
 fn apply_to(batch: &mut Batch, context: &Context, name: &Name, changes: Vec<Change>) -> Result<Done, Stop> {
     let mut list = modifications(changes, &batch.config.schema, context.leniency)?;
-    let (id, rights) = batch::find_with_rights(batch, context, name)?;
+    let (id, rights) = batch::find_with_rights(batch, context, &batch.asker(&context.identity), name)?;
     if !list.iter().all(|step| is_allowed(batch, &rights, step)) {
         return Err(access::no_access(CHANGE).into());
     }

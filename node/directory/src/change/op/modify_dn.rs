@@ -2,7 +2,7 @@
 //!
 //! Moving a subtree rewrites only its top entry, because names are stored relative to the parent.
 
-use crate::access::{self, Identity, Rights};
+use crate::access::{self, Asker, Identity, Rights, Table};
 use crate::change::admission;
 use crate::change::batch::{self, Batch};
 use crate::change::context::Context;
@@ -20,6 +20,7 @@ use crate::tree::tables::{self, DN, PARENT, ParentRecord, ROOT_ID};
 use bindery_model::dn::{MAX_DN_BYTES, Rdn};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::schema::Schema;
+use bindery_store::WriteTxn;
 
 /// The maximum depth of a new parent. It bounds the walk that detects a move below the entry
 /// itself.
@@ -66,12 +67,13 @@ fn new_rdn(text: &str, schema: &Schema) -> Result<Rdn, OpError> {
 
 pub(crate) fn apply(batch: &mut Batch, context: &Context, request: ModifyDn) -> Result<Done, Stop> {
     access::require_known(&batch.txn, &context.identity)?;
-    access::require_tree_access(&context.identity, &batch.asker(&context.identity), Rights::WRITE, "rename entries")?;
+    let asker = batch.asker(&context.identity);
+    access::require_tree_access(&context.identity, &asker, Rights::WRITE, "rename entries")?;
     let refuse = |what: String| Stop::from(OpError::new(OpErrorKind::UnwillingToPerform, what));
     let name = Name::parse(&request.dn, &batch.config.schema)?;
     let rdn = new_rdn(&request.new_rdn, &batch.config.schema)?;
     let norm = rdn.normalize(&batch.config.schema).map_err(name::name_error)?;
-    let id = batch::find(batch, context, &name)?;
+    let (id, rights) = batch::find_with_rights(batch, context, &asker, &name)?;
     let mut loaded = stored::load(&batch.txn, id)?;
     if loaded.parent == ROOT_ID {
         return Err(refuse(format!("{} is a naming context and cannot be renamed or moved", name.dn)));
@@ -80,7 +82,7 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, request: ModifyDn) -> 
         None => (loaded.parent, name.norm.parent().unwrap_or_default()),
         Some(superior) => {
             let superior = Name::parse(superior, &batch.config.schema)?;
-            let parent = batch::find(batch, context, &superior)?;
+            let (parent, _) = batch::find_with_rights(batch, context, &asker, &superior)?;
             if dit::depth(&batch.txn, parent, MOVE_DEPTH_MAX)?.is_none() {
                 return Err(refuse(format!("{} is too deep to move something below it", superior.dn)));
             }
@@ -91,7 +93,7 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, request: ModifyDn) -> 
         }
     };
     let old_rdn = if request.delete_old_rdn { rewrite::stored_leaf_rdn(&loaded.rdn)? } else { None };
-    require_rights(batch, context, id, (loaded.parent, parent), (old_rdn.as_ref(), &rdn))?;
+    require_rights(batch, context, (asker, &rights), (loaded.parent, parent), (old_rdn.as_ref(), &rdn))?;
     let old_key = tables::dn_key(loaded.parent, &batch.leaf_key(&name.norm));
     let new_key = tables::dn_key(parent, norm.as_bytes());
     if dit::id_at(&batch.txn, &new_key)?.is_some_and(|other| other != id) {
@@ -129,18 +131,17 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, request: ModifyDn) -> 
     Ok(Done { entry_id: id, entries: 1, repair, ..Done::default() })
 }
 
-/// Checks the rights to rename entry `id` and move it from parent `from` to parent `to`.
+/// Checks the `rights` to rename an entry and move it from parent `from` to parent `to`.
 ///
 /// The requester needs write on the entry, add on the values of the `new` RDN, delete on those
 /// of the `old` RDN if given, delete on `children` of `from`, and add on `children` of `to`.
 fn require_rights(
     batch: &Batch,
     context: &Context,
-    id: u64,
+    (asker, rights): (Asker<'_, WriteTxn>, &Table),
     (from, to): (u64, u64),
     (old, new): (Option<&Rdn>, &Rdn),
 ) -> Result<(), Stop> {
-    let rights = batch.asker(&context.identity).on_id(id)?;
     let may = |rdn: &Rdn, wanted| {
         let schema = &*batch.config.schema;
         let mut values = rdn.avas().iter().filter_map(|ava| Some((schema.attribute(ava.attribute())?.id, ava.value())));
@@ -150,8 +151,8 @@ fn require_rights(
     if !rights.entry.has(Rights::WRITE) || !may(new, for_new) || !old.is_none_or(|old| may(old, Rights::DELETE)) {
         return Err(access::no_access("rename this entry").into());
     }
-    batch.require_children(context, from, Rights::DELETE)?;
-    batch.require_children(context, to, Rights::ADD)
+    batch::require_children(context, &asker, from, Rights::DELETE)?;
+    batch::require_children(context, &asker, to, Rights::ADD)
 }
 
 struct Target {

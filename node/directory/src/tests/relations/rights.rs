@@ -86,3 +86,27 @@ fn an_account_that_is_added_as_locked_stays_so_from_level_2() {
         assert_eq!(node.values(ANN, "nsAccountLock").len(), count);
     }
 }
+
+#[test]
+fn reads_and_writes_agree_on_group_clauses_of_several_kinds() {
+    let mut node = two_people();
+    let [unique, other] = ["unique", "other"].map(|name| format!("cn={name},{TOP}"));
+    node.add_group(GROUP, &[TOP]);
+    node.add(&unique, &[("objectClass", &["groupOfUniqueNames"]), ("uniqueMember", &[TOP])]).unwrap();
+    node.add(&other, &[("objectClass", &["device", "extensibleObject"]), ("member", &[ANN])]).unwrap();
+    let kinds = [("", &*other), ("/groupOfUniqueNames/uniqueMember", &unique), ("/device/owner", &other), ("", GROUP)];
+    let clauses = kinds.map(|(kind, dn)| format!("by group{kind}=\"{dn}\" write")).join(" ");
+    node.set("access.rules", &format!("access to attrs=sn {clauses}\naccess to * by * read"));
+    let (ann, shouted) = (node.user(ANN), ANN.to_uppercase());
+    for (group, attribute) in
+        [(GROUP, "member"), (GROUP, "member;lang-de"), (&unique, "uniqueMember"), (&other, "owner")]
+    {
+        for (member, is_listed) in [(ANN, true), (&shouted, true), (BOB, false)] {
+            node.modify(group, &[(Replace, attribute, &[member])]).unwrap();
+            let reads = !node.shown(&ann, BOB, "sn").is_empty();
+            let writes = node.modify_as(&ann, BOB, &[(Replace, "sn", &["x"])]).is_ok();
+            assert_eq!([reads, writes], [is_listed; 2], "{attribute}: {member}");
+        }
+    }
+    assert_batching_is_irrelevant(&node);
+}
