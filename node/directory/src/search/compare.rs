@@ -56,8 +56,9 @@ impl ReadView {
         };
         let virtuals = self.config.virtuals;
         let groups = self.groups(&asker).filter(|_| description.options.is_empty());
-        let inherits = description.options.is_empty() && !self.collections()?.is_empty();
-        let mut inherited = if inherits { self.inherited(name, &entry)? } else { Entry::new() };
+        let is_compared = |id| schema.subtypes(attribute.id).contains(&id);
+        let inherits = description.options.is_empty() && self.provides(is_compared)?;
+        let mut inherited = if inherits { self.inherited(name, &entry, is_compared)? } else { Entry::new() };
         inherited.attributes.retain(|own| may_compare(own.description.id, &own.description.options));
         let (mut found, mut equal) = (false, false);
         for &subtype in schema.subtypes(attribute.id) {

@@ -30,6 +30,7 @@ impl ReadView {
         let why = r#"subtreeSpecification is ignored: write it as in RFC 3672, like { base "ou=people" }"#;
         found.extend(
             self.collections()?
+                .all
                 .iter()
                 .filter(|own| own.specification.is_none())
                 .map(|own| (own.dn.clone(), why.to_owned())),

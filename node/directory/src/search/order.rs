@@ -13,7 +13,7 @@ use crate::state::view::ReadView;
 use bindery_model::entry::AttributeDescription;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
-use bindery_model::schema::Schema;
+use bindery_model::schema::{AttrId, Schema};
 use bindery_store::TreeId;
 
 const PRESENT: u8 = 1;
@@ -132,6 +132,10 @@ impl Order {
         }
         key.extend(id.to_be_bytes());
         looks
+    }
+
+    pub(super) fn mentions(&self, id: AttrId) -> bool {
+        self.0.iter().any(|part| part.test.has_id(id))
     }
 
     pub(super) fn is_reversed(&self) -> bool {

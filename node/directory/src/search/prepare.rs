@@ -101,27 +101,27 @@ impl ReadView {
             named: &known,
             adjust: None,
         };
-        let collections = self.collections()?;
         let uses_groups = self
             .config
             .groups
             .as_ref()
             .is_some_and(|rules| rules.are_tested_by(resolved) || resolved.mentions(rules.member));
-        if !uses_groups && collections.is_empty() {
+        if !uses_groups && !self.provides(|id| resolved.mentions(id))? {
             return plan::choose(&planner, resolved);
         }
-        let (groups, budget) = (self.groups_for(asker, memo), Cell::new(0));
+        let (groups, budget, looks) = (self.groups_for(asker, memo), Cell::new(0), Cell::new(LOOKS_AT_ONCE));
         let adjust = |test: &AttributeTest, assertion: &Assertion, indexed| match &groups {
             // No index knows inherited values.
-            _ if collections.iter().any(|own| test.ids.iter().any(|id| own.values.has(*id))) => {
-                Ok(Node::All { exact: false })
-            }
+            _ if self.may_inherit_match((test, assertion), &looks)? => Ok(Node::All { exact: false }),
             Some(groups) => GroupPlanner { view: self, asker, groups }.item((test, assertion), indexed, &budget, memo),
             None => Ok(indexed),
         };
         let planner = Planner { adjust: Some(&adjust), ..planner };
         // A login filter names one person and a large group. Then the person is simply tested.
         let without_members = plan::choose(&planner, resolved)?;
+        if !uses_groups {
+            return Ok(without_members);
+        }
         let mut candidates = without_members.estimate();
         if candidates > TESTED_RATHER_THAN_LISTED
             && let Some(ids) = strategy::scope_ids(self, scope, candidates.min(SUBTREE_LISTED as u64), false)?

@@ -50,7 +50,8 @@ pub(super) struct Presenter<'a> {
     pub(super) selection: Selection,
     groups: Option<Groups<'a, Published>>,
     pub(super) tests_groups: bool,
-    inherits: bool,
+    tests_inherited: bool,
+    selects_inherited: bool,
 }
 
 impl<'a> Presenter<'a> {
@@ -66,7 +67,8 @@ impl<'a> Presenter<'a> {
             view.config.groups.as_ref().is_some_and(|rules| {
                 rules.are_tested_by(filter) || !request.for_replica && filter.mentions(rules.member)
             });
-        let inherits = !request.for_replica && !view.collections()?.is_empty();
+        let tests_inherited = !request.for_replica && view.provides(|id| filter.mentions(id))?;
+        let selects_inherited = !request.for_replica && view.provides(|id| selection.may_select(id, view.schema()))?;
         Ok(Presenter {
             view,
             asker,
@@ -76,7 +78,8 @@ impl<'a> Presenter<'a> {
             selection,
             groups: view.groups_for(asker, request.memo),
             tests_groups,
-            inherits,
+            tests_inherited,
+            selects_inherited,
         })
     }
 
@@ -102,7 +105,7 @@ impl<'a> Presenter<'a> {
         dn: impl Fn() -> Result<String, DirectoryError>,
         looks: &mut u64,
     ) -> Result<Option<Tri>, DirectoryError> {
-        let candidate = self.candidate(shown, dn)?;
+        let candidate = self.candidate(shown, dn, self.tests_inherited)?;
         let groups = self.groups.as_ref().filter(|_| self.tests_groups && !shown.is_deleted);
         let wide = self.wide.get_or_init(|| match &self.view.config.groups {
             Some(rules) if self.items_on(rules.member_of) > GROUPS_TESTED_MAX => {
@@ -131,8 +134,9 @@ impl<'a> Presenter<'a> {
         &'s self,
         shown: &Shown<'s>,
         dn: N,
+        inherits: bool,
     ) -> Result<Candidate<'s, Published, N>, DirectoryError> {
-        let mut inherited = self.inherits.then(|| self.view.inherited(&dn()?, shown.entry)).transpose()?;
+        let mut inherited = inherits.then(|| self.view.inherited(&dn()?, shown.entry, |_| true)).transpose()?;
         if let Some(inherited) = &mut inherited {
             shown.rights.restrict(inherited, Rights::SEARCH, self.view.schema());
         }
@@ -157,21 +161,15 @@ impl<'a> Presenter<'a> {
             *looks += order.write_key(shown.id, values, shown.rights, self.view.schema(), key);
             None
         };
-        self.candidate(shown, dn)?.evaluate_with(None, write).map(drop)
+        let inherits = !self.request.for_replica && self.view.provides(|id| order.mentions(id))?;
+        self.candidate(shown, dn, inherits)?.evaluate_with(None, write).map(drop)
     }
 
     /// Returns whether some membership would make the filter true.
     pub(super) fn may_match(&self, shown: &Shown<'_>, dn: &str) -> Result<bool, DirectoryError> {
         let Some(groups) = &self.groups else { return Ok(false) };
         let (filter, dn) = (groups.source.rules.assume(self.filter, true), || Ok(dn.to_owned()));
-        let candidate = Candidate {
-            rights: shown.rights,
-            virtuals: &self.view.config.virtuals,
-            whole: self.values(shown),
-            inherited: None,
-            dn,
-        };
-        Ok(candidate.evaluate(&filter, None, &mut { LOOKS_MAX })? == Some(Tri::True))
+        Ok(self.candidate(shown, dn, false)?.evaluate(&filter, None, &mut { LOOKS_MAX })? == Some(Tri::True))
     }
 
     /// Encodes the entry into `picker`. If it is larger than the request allows, returns its size
@@ -193,7 +191,9 @@ impl<'a> Presenter<'a> {
             return Ok(Some(bytes));
         }
         picker.begin();
-        let mut computed = if self.inherits { self.view.inherited(dn, entry)? } else { Entry::new() };
+        let is_selected = |id| self.selection.may_select(id, self.view.schema());
+        let mut computed =
+            if self.selects_inherited { self.view.inherited(dn, entry, is_selected)? } else { Entry::new() };
         if let Some(groups) = &self.groups {
             // The first release could load memberOf values, which are stale.
             picker.skip(groups.source.rules.member_of);

@@ -141,9 +141,17 @@ impl Selection {
 
     /// Returns whether the attribute is selected, by name or by a wildcard.
     pub(crate) fn selects(&self, attribute: &AttributeDescription, schema: &Schema) -> bool {
-        let by_wildcard = if is_operational(attribute.id, schema) { self.operational } else { self.user };
-        by_wildcard
+        self.has_wildcard_for(attribute.id, schema)
             || self.names(attribute.id, |options| covers_options(options, attribute.options.iter().map(String::as_str)))
+    }
+
+    /// Returns whether [`Self::selects`] holds for this type with any options.
+    pub(super) fn may_select(&self, id: AttrId, schema: &Schema) -> bool {
+        self.has_wildcard_for(id, schema) || self.names(id, |_| true)
+    }
+
+    fn has_wildcard_for(&self, id: AttrId, schema: &Schema) -> bool {
+        if is_operational(id, schema) { self.operational } else { self.user }
     }
 }
 

@@ -42,6 +42,8 @@ pub(crate) struct Configuration {
     pub(crate) id_ranges: Arc<[IdRange]>,
     /// The attributes whose values the history leaves out.
     pub(crate) secrets: Arc<[AttrId]>,
+    /// The attributes that a subentry can give to other entries.
+    pub(crate) inheritable: Arc<[AttrId]>,
     pub(crate) virtuals: Virtuals,
     pub(crate) plain_names: Arc<PlainNames>,
     pub(crate) feature_level: u32,
@@ -90,6 +92,7 @@ impl Configuration {
             false => AccessRules::as_first_release(settings.access_rules_at(feature_level), &schema),
         };
         let passwords = PASSWORD_ATTRIBUTES.iter().chain(&KEY_ATTRIBUTES).filter_map(|name| schema.attribute(name));
+        let collective = schema.attributes().filter(|own| own.collective).map(|own| own.id);
         Configuration {
             access_uses_groups: has_relations
                 && groups.as_ref().is_some_and(|groups| access.use_groups(groups, &schema)),
@@ -103,6 +106,7 @@ impl Configuration {
                 .flat_map(|word| IdRange::parse(word, &schema))
                 .collect(),
             secrets: passwords.flat_map(|own| schema.subtypes(own.id)).copied().collect(),
+            inheritable: collective.chain(schema.attribute_id(b"collectiveAttributeSubentries")).collect(),
             virtuals: Virtuals::of(&schema),
             plain_names: Arc::new(PlainNames::of(&schema)),
             mapping: Arc::default(),

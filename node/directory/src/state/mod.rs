@@ -1,11 +1,13 @@
 //! One version of the directory.
 //!
 //! Start with `view`, which readers hold. `applied` reports a view's log position, `special`
-//! caches its referrals, aliases and subentries, `member_cache` its large groups, and
-//! `reader_cache` the results for one client. `values` scans one attribute. `counters`, `session`,
-//! `meta` and `digest` keep their records in the `META` tree.
+//! caches its referrals, aliases and subentries, `collections` the values that those provide,
+//! `member_cache` its large groups, `change_cache` the end of its history, and `reader_cache` the
+//! results for one client. `values` scans one attribute. `counters`, `session`, `meta` and
+//! `digest` keep their records in the `META` tree.
 
 pub(crate) mod applied;
+pub(crate) mod collections;
 pub(crate) mod counters;
 pub(crate) mod digest;
 pub(crate) mod member_cache;

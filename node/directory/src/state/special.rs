@@ -1,13 +1,12 @@
 //! Caches which entries are referral objects, aliases or subentries, since searches treat them
 //! specially. Few directories have any, so each version checks for them only once.
 
+use super::collections::Collections;
 use crate::groups::GroupCache;
 use crate::index::idset::IdSet;
 use crate::tree::dit::Resolved;
-use crate::tree::subtree_specification::SubtreeSpecification;
-use bindery_model::entry::Entry;
 use bindery_model::schema::{AttrId, ObjectClassId};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// The entries of one such class.
 #[derive(Debug)]
@@ -33,15 +32,5 @@ pub(crate) struct Specials {
     pub(crate) aliases: Once,
     pub(crate) subentries: Once,
     pub(crate) groups: GroupCache,
-    pub(crate) collections: OnceLock<Vec<Collection>>,
-}
-
-/// A collective attribute subentry.
-#[derive(Debug)]
-pub(crate) struct Collection {
-    pub(crate) dn: String,
-    /// `None` if it is malformed.
-    pub(crate) specification: Option<SubtreeSpecification>,
-    /// The attributes that the selected entries inherit.
-    pub(crate) values: Entry,
+    pub(crate) collections: OnceLock<Arc<Collections>>,
 }

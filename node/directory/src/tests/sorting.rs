@@ -173,3 +173,22 @@ fn references_and_candidates(node: &Node, ask: &Ask<'_>) -> (u64, u64) {
     let summary = ask.with_request(|own| sorter.search(&view, own, &ADMIN, &mut || Check::Continue, &mut sink));
     (references, summary.unwrap().candidates)
 }
+
+#[test]
+fn inherited_values_count_in_a_sort_although_the_index_lacks_them() {
+    let mut node = filters::directory(&[("objectClass", IndexTypes::EQUALITY), ("l", IndexTypes::EQUALITY)]);
+    node.raise();
+    let account =
+        |number| block_entry(&dn(number), &[("objectClass", &["account"]), ("l", &[&format!("b{number:05}")])]);
+    for numbers in [0..600, 600..1_200] {
+        node.run(add_block::prepare(&ADMIN, numbers.map(account).collect(), ExistingMode::Error).unwrap()).unwrap();
+    }
+    let classes = ["subentry", "collectiveAttributeSubentry"];
+    node.add(
+        &format!("cn=place,{}", dn(900)),
+        &[("objectClass", &classes), ("subtreeSpecification", &["{}"]), ("c-l", &["a"])],
+    )
+    .unwrap();
+    let found = window(&[node.view()], &Ask { filter: "(objectClass=account)", ..people() }, "l", None).dns;
+    assert_eq!((&found[..2], found.len()), (&[dn(900), dn(0)][..], 1_200));
+}

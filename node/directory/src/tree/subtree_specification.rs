@@ -9,7 +9,7 @@ const NESTING_MAX: usize = 32;
 
 #[derive(Debug)]
 pub(crate) struct SubtreeSpecification {
-    base: NormDn,
+    pub(crate) base: NormDn,
     /// Excluded subtrees, and whether their top entry stays included (`chopAfter`).
     exclusions: Vec<(NormDn, bool)>,
     minimum: usize,

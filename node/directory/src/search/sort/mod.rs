@@ -231,7 +231,7 @@ impl Sorter {
             let summary = match &mut self.stage {
                 Stage::Begin => {
                     // Placing a list view cannot pause, so an empty pass follows aliases first.
-                    if self.list.is_some() && request.aliases.below {
+                    if self.list.is_some() && request.aliases.below && view.aliases()?.is_some() {
                         let summary =
                             view.search_pass(&request, identity, Pass::Listed(&[]), check, &mut |_| Flow::Continue)?;
                         if summary.outcome != SearchOutcome::Done {
@@ -310,7 +310,7 @@ impl Sorter {
             // If this scan finds many keys after all, the next one uses the index again.
             _ if is_sparse => return Ok(everything),
             Some(stretch) => stretch,
-            None if is_dense(view, request, identity)? => STRETCH_MIN,
+            None if is_dense(view, request, identity, &self.order)? => STRETCH_MIN,
             None => 0,
         };
         self.stretch = Some((2 * stretch).min(STRETCH_MAX));
@@ -450,9 +450,9 @@ impl Sorter {
 }
 
 /// Returns whether following an index finds the result sooner than the plan of the filter.
-fn is_dense(view: &ReadView, request: &SearchRequest<'_>, identity: &Identity) -> Result<bool, OpError> {
+fn is_dense(view: &ReadView, request: &SearchRequest<'_>, identity: &Identity, order: &Order) -> Result<bool, OpError> {
     // No index knows inherited values, and a stretch would miss referral objects.
-    if !view.collections()?.is_empty() || may_meet_referrals(view, request)? {
+    if view.provides(|id| order.mentions(id))? || may_meet_referrals(view, request)? {
         return Ok(false);
     }
     // The scan reports a faulty base.

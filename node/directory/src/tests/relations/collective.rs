@@ -1,18 +1,53 @@
 //! Tests collective attributes (RFC 3671).
 
 use super::*;
+use bindery_model::filter::Filter;
 
 const SUBENTRY: &str = "cn=location,dc=example,dc=com";
 
+fn add_subentry(node: &mut Node, dn: &str, specification: &str, places: &[&str]) {
+    let classes = ["subentry", "collectiveAttributeSubentry"];
+    node.add(dn, &[("objectClass", &classes), ("subtreeSpecification", &[specification]), ("c-l", places)]).unwrap();
+}
+
 fn located() -> Node {
     let mut node = two_people();
-    let classes = ["subentry", "collectiveAttributeSubentry"];
-    node.add(
-        SUBENTRY,
-        &[("objectClass", &classes), ("subtreeSpecification", &["{ minimum 1 }"]), ("c-l", &["Lisbon"])],
-    )
-    .unwrap();
+    add_subentry(&mut node, SUBENTRY, "{ minimum 1 }", &["Lisbon"]);
     node
+}
+
+#[test]
+fn each_version_shows_the_values_of_its_own_subentries() {
+    let mut node = located();
+    let [old, new] = ["old", "new"].map(|name| format!("ou={name},{TOP}"));
+    node.add_ou(&old).unwrap();
+    add_subentry(&mut node, &format!("cn=inner,{old}"), "{}", &["Porto", "LISBON"]);
+    add_subentry(&mut node, &format!("cn=outer,{TOP}"), r#"{ base "ou=new" }"#, &["Faro"]);
+    assert_eq!(node.shown(&ADMIN, &old, "l"), ["Lisbon", "Porto"]);
+    // This changes the record of no subentry.
+    node.rename(&old, "ou=new", true, None).unwrap();
+    let earlier = node.view();
+    node.add_ou(&old).unwrap();
+    assert_eq!(node.shown(&ADMIN, &new, "l"), ["Faro", "Lisbon", "Porto"]);
+    assert_eq!(node.shown(&ADMIN, &old, "l"), ["Lisbon"]);
+    node.modify(SUBENTRY, &[(Replace, "c-l", &["Braga"])]).unwrap();
+    assert_eq!(node.shown(&ADMIN, ANN, "l"), ["Braga"]);
+    assert!(earlier.compare(ANN, "l", b"Lisbon", &ADMIN).unwrap());
+}
+
+#[test]
+fn an_index_serves_the_items_that_no_inherited_value_satisfies() {
+    let mut node = located();
+    node.modify(ANN, &[(Replace, "l", &["Porto"])]).unwrap();
+    for (filter, candidates, found) in [
+        ("(name=porto)", Some(1), &["uid=ann"][..]),
+        ("(name=lisbon)", None, &["uid=ann", "uid=bob"]),
+        ("(&(name=lisbon)(!(name=porto)))", None, &["uid=bob"]),
+        ("(&(name=lisbon)(name=porto))", Some(1), &["uid=ann"]),
+    ] {
+        let plan = node.view().explain(TOP, Scope::Subtree, &Filter::parse(filter).unwrap(), &ADMIN).unwrap();
+        assert_eq!((plan.candidates, &strs(&node.matching(&ADMIN, filter))[..]), (candidates, found), "{filter}");
+    }
 }
 
 #[test]
