@@ -146,6 +146,9 @@ const _: () = assert!(PREFER_BARRIER.as_millis() < STRICT_BARRIER.as_millis());
 pub const FOLLOWERS_PER_CONNECTION: usize = 32;
 /// How often an idle follower checks for a quorum and renews its cookie.
 pub const FOLLOW_TICK: Duration = Duration::from_secs(1);
+/// The pause that lets a busy node serve a watch, or an unconcerned sync search, in batches.
+/// Waking one costs more than testing many changes for it.
+pub const FOLLOW_PAUSE: Duration = Duration::from_millis(20);
 /// A node without a quorum ends its followers after this, so that they move to another node. An
 /// election takes much less.
 pub const FOLLOW_WITHOUT_QUORUM: Duration = Duration::from_secs(10);

@@ -67,6 +67,7 @@ pub use settings::{
     ReadLevel, Screen, SearchLimits, Settings, check_unique,
 };
 pub use state::applied::Applied;
+pub use state::change_cache::ParsedChange;
 pub use state::digest::{RecordedDigest, content_digest, entries as entries_in};
 pub use state::session::RESULTS_MAX;
 pub use state::view::ReadView;

@@ -265,13 +265,17 @@ impl Reads {
         self.directory.view()
     }
 
-    /// Waits until the node has applied more than `index`, or for [`limits::FOLLOW_TICK`].
+    /// Waits for the `pause`, and then up to [`limits::FOLLOW_TICK`] until the node has applied
+    /// more than `index`.
     ///
     /// # Errors
     /// Fails if the node cannot follow the cluster, so that silence never passes for "no changes".
-    pub async fn wait_for_change(&self, index: u64) -> Result<(), BarrierError> {
-        // A caller that is behind must not keep the thread.
-        tokio::task::yield_now().await;
+    pub async fn wait_for_change(&self, index: u64, pause: Option<Duration>) -> Result<(), BarrierError> {
+        match pause {
+            Some(pause) => tokio::time::sleep(pause).await,
+            // A caller that is behind must not keep the thread.
+            None => tokio::task::yield_now().await,
+        }
         self.require_agreement()?;
         match self.cluster.wait_applied(index + 1, Instant::now() + limits::FOLLOW_TICK).await {
             done @ (Ok(_) | Err(BarrierError::Stopped)) => done.map(drop),

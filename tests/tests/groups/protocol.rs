@@ -71,6 +71,18 @@ fn a_cookie_is_valid_on_every_node_but_not_in_another_directory() {
 }
 
 #[test]
+fn a_follower_misses_nothing_among_many_unrelated_changes() {
+    let (_cluster, mut writer, mut follower) = start(1);
+    let id = follower.follow(&search(SUFFIX, "(uid=a)"));
+    for round in 0..10 {
+        (0..20).for_each(|at| replace(&mut writer, "b", "sn", &at.to_string()));
+        replace(&mut writer, "a", "sn", &round.to_string());
+        follower.expect(id, [Sync(Modify, dn("a"))]);
+        assert_eq!(follower.entries.last().unwrap().values("sn"), [round.to_string()]);
+    }
+}
+
+#[test]
 fn a_follower_shares_its_connection_until_an_abandon_or_a_bind() {
     let (_cluster, mut writer, mut follower) = start(1);
     let ids: Vec<i32> = (0..32).map(|_| follower.follow(&people())).collect();

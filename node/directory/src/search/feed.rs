@@ -6,20 +6,20 @@
 
 use super::candidate::{LOOKS_MAX, too_costly};
 use super::emit::Picker;
-use super::image::{Image, STAMPS, Source};
+use super::image::{Image, Source};
 use super::present::{Presenter, Shown};
 use super::request::{Matcher, SearchRequest};
 use super::selection::Selection;
 use crate::access::{Dependence, Identity, Rights, Subject, no_access};
 use crate::error::{DirectoryError, OpError};
-use crate::history::{ChangeRecord, Mark, RecordKind};
+use crate::history::{ChangeRecord, RecordKind};
+use crate::state::change_cache::ParsedChange;
 use crate::state::view::ReadView;
 use crate::tree::full_entry::FullEntry;
 use crate::tree::name::Name;
 use crate::tree::scope::Scope;
 use crate::tree::stored;
 use bindery_model::dn::NormDn;
-use bindery_model::entry::AttributeDescription;
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::filter::{Assertion, Tri};
 use bindery_model::matching::MatchingRule;
@@ -55,6 +55,9 @@ pub struct Feed<'a> {
     picker: Picker,
 }
 
+/// A DN as it is stored, and normalised.
+type Named<'a> = (&'a str, &'a NormDn);
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
     OutOfScope,
@@ -81,7 +84,7 @@ impl ReadView {
             Selection::parse(request.selection.iter().copied(), schema).matching(request.extras.matched_values, schema);
         let matcher = Matcher::new(request.filter.resolve_request(schema));
         let presenter = Presenter::new(self, &asker, request, &matcher, selection)?;
-        let base = Name::parse(request.base, schema)?.norm;
+        let base = Name::with(request.base, self.schema(), |name| name.map(|name| name.norm.clone()))?;
         follow(&mut Feed {
             view: self,
             request,
@@ -129,12 +132,13 @@ impl ReadView {
 }
 
 impl Feed<'_> {
-    /// Returns whether `record` may have changed entries it does not name. A replica must then
+    /// Returns whether `change` may have affected entries it does not name. A replica must then
     /// read the whole result again.
     ///
     /// # Errors
     /// Fails if the store does, or if the filter is too costly.
-    pub fn needs_refresh(&self, record: &ChangeRecord) -> Result<bool, OpError> {
+    pub fn needs_refresh(&self, change: &ParsedChange) -> Result<bool, OpError> {
+        let ParsedChange { record, names: Some(names @ [old, new]), .. } = change else { return Ok(true) };
         let is_restricted = *self.presenter.asker.identity() != Identity::Admin;
         let uses_groups = self.presenter.depends_on_groups() || is_restricted && self.view.config.access_uses_groups;
         let sets = |prefix| record.differences.iter().any(|setting| setting.attribute.starts_with(prefix));
@@ -144,52 +148,50 @@ impl Feed<'_> {
                 || sets("groups.") && (uses_groups || self.view.config.groups.is_none())),
             // Replicas know an entry by its UUID, which the relax control can change.
             (RecordKind::Modify, _) if record.differences.iter().any(|own| own.attribute == "entryUUID") => Ok(true),
-            _ if uses_groups && (record.affects_groups || self.follows_groups_of(record)) => Ok(true),
-            _ if !self.has_usable_names(record) => Ok(true),
+            _ if uses_groups && (record.affects_groups || self.follows_groups_of(names)) => Ok(true),
             (_, Some(old_dn)) if record.has_children => {
-                let (old, new) = (self.name(old_dn)?, self.name(&record.dn)?);
-                if !self.reaches_below(&old) && !self.reaches_below(&new) {
+                if !self.reaches_below(old) && !self.reaches_below(new) {
                     return Ok(false);
                 }
                 // A replica moves a subtree with its top, provided that it has the top. If that
                 // depends on values, it also depends on when the replica read the earlier records.
-                if self.filter_tests_values() || self.rights_depend.on_values || self.rights_depend.on_move(&old, &new)
-                {
+                if self.filter_tests_values() || self.rights_depend.on_values || self.rights_depend.on_move(old, new) {
                     return Ok(true);
                 }
-                let image = self.image(record)?;
-                Ok([self.standing(record, &image, old_dn)?, self.standing(record, &image, &record.dn)?]
+                let image = self.image(record, new)?;
+                Ok([self.standing(record, &image, (old_dn, old))?, self.standing(record, &image, (&record.dn, new))?]
                     != [Standing::InResult; 2])
             }
             _ => Ok(false),
         }
     }
 
-    /// Returns what the client must be told about `record`, which the log entry `mark` has made.
+    /// Returns what the client must be told about `change`.
     ///
     /// # Errors
     /// Fails if the store does, or if the filter is too costly.
-    pub fn update<'r>(&'r mut self, mark: Mark, record: &'r ChangeRecord) -> Result<Update<'r>, OpError> {
+    pub fn update<'r>(&'r mut self, change: &'r ParsedChange) -> Result<Update<'r>, OpError> {
+        let ParsedChange { at, record, names: Some([old, new]), .. } = change else { return Ok(Update::None) };
         let (kind, old_dn) = (record.kind(), record.old_dn.as_ref().unwrap_or(&record.dn));
         if matches!(kind, RecordKind::BulkLoad | RecordKind::Setting)
-            || !self.has_usable_names(record)
-            || !(self.is_in_scope(&record.dn)? || self.is_in_scope(old_dn)?)
+            || !(self.is_in_scope(new) || self.is_in_scope(old))
         {
             return Ok(Update::None);
         }
-        let image = self.image(record)?;
+        let image = self.image(record, new)?;
         let is_current = image.source == Source::Current;
-        let may_cross = kind != RecordKind::Add && kind != RecordKind::Delete && self.may_cross(record);
-        let now = self.standing(record, &image, &record.dn)?;
-        let before = if may_cross { self.standing(record, &image.undone(self.view, record)?, old_dn)? } else { now };
+        let may_cross = kind != RecordKind::Add && kind != RecordKind::Delete && self.may_cross(change);
+        let now = self.standing(record, &image, (&record.dn, new))?;
+        let before =
+            if may_cross { self.standing(record, &image.undone(self.view, record)?, (old_dn, old))? } else { now };
         if now != Standing::InResult {
             // After later changes, `before` is only a guess. A needless deletion does no harm.
             // Two loads can leave the same CSN, so only a fresh one proves that there were none.
-            let is_last = is_current && mark.has_stamped(&record.csn);
-            let guesses_rights = may_cross && !is_last && self.rights_depend.on_values;
+            let is_last = || is_current && at.mark.has_stamped(&record.csn);
+            let guesses_rights = may_cross && !is_last() && self.rights_depend.on_values;
             // The current rights decide whether a dynamic membership shows, even for `before`.
             let guesses_groups = self.presenter.tests_groups && self.rights_depend.on_values;
-            let guesses_match = may_cross && (!is_last || guesses_groups || kind == RecordKind::Rename);
+            let guesses_match = may_cross && (!is_last() || guesses_groups || kind == RecordKind::Rename);
             let dn = if self.rights_depend_on_groups() { "" } else { old_dn };
             return Ok(match before {
                 Standing::OutOfScope => Update::None,
@@ -205,8 +207,9 @@ impl Feed<'_> {
             return Ok(Update::None);
         }
         let mut picker = std::mem::take(&mut self.picker);
-        let large = self
-            .show(record, &image, &record.dn, |shown| self.presenter.encode(shown, &record.dn, &mut picker, &mut 0))?;
+        let large = self.show(record, &image, (&record.dn, new), |shown| {
+            self.presenter.encode(shown, &record.dn, &mut picker, &mut 0)
+        })?;
         self.picker = picker;
         let attributes = self.picker.attributes();
         Ok(match large {
@@ -217,14 +220,12 @@ impl Feed<'_> {
     }
 
     /// Returns whether a modify or rename can have moved the entry into or out of the result.
-    fn may_cross(&self, record: &ChangeRecord) -> bool {
-        let schema = &*self.view.config.schema;
-        let names = record.differences.iter().map(|own| own.attribute.as_str()).chain(STAMPS);
-        let mut changed = names.flat_map(|name| AttributeDescription::parse(name.as_bytes(), schema));
-        record.old_dn.is_some()
+    fn may_cross(&self, change: &ParsedChange) -> bool {
+        let matters = |id| self.presenter.filter.can_change_with(id, self.view.schema()) || self.rights_depend_on(id);
+        change.record.old_dn.is_some()
             || self.presenter.tests_groups
             || self.rights_depend_on_groups()
-            || changed.any(|own| self.presenter.filter.can_change_with(own.id, schema) || self.rights_depend_on(own.id))
+            || change.attributes.iter().copied().any(matters)
     }
 
     fn rights_depend_on(&self, attribute: AttrId) -> bool {
@@ -245,26 +246,16 @@ impl Feed<'_> {
     }
 
     /// Returns whether the filter asks for the nested groups of the changed entry.
-    fn follows_groups_of(&self, record: &ChangeRecord) -> bool {
+    fn follows_groups_of(&self, names: &[NormDn]) -> bool {
         let mut found = false;
         self.presenter.filter.for_each_item(&mut |_, assertion| {
-            let mut names = record.old_dn.iter().chain([&record.dn]).flat_map(|dn| self.name(dn));
-            found |= matches!(assertion, Assertion::InChain { key } if names.any(|name| name.key() == *key));
+            found |= matches!(assertion, Assertion::InChain { key } if names.iter().any(|name| name.key() == *key));
         });
         found
     }
 
-    /// The schema may have lost an attribute of a former name, and moves can make a DN too long.
-    fn has_usable_names(&self, record: &ChangeRecord) -> bool {
-        record.old_dn.iter().chain([&record.dn]).all(|dn| self.name(dn).is_ok())
-    }
-
-    fn name(&self, dn: &str) -> Result<NormDn, OpError> {
-        Ok(Name::parse(dn, &self.view.config.schema)?.norm)
-    }
-
-    fn is_in_scope(&self, dn: &str) -> Result<bool, OpError> {
-        Ok(self.request.scope.contains(&self.base, &self.name(dn)?))
+    fn is_in_scope(&self, name: &NormDn) -> bool {
+        self.request.scope.contains(&self.base, name)
     }
 
     /// Returns whether the scope can include entries below `name`.
@@ -273,8 +264,8 @@ impl Feed<'_> {
         self.base.is_under(name) || is_deep && name.is_under(&self.base)
     }
 
-    fn standing(&self, record: &ChangeRecord, image: &Image, dn: &str) -> Result<Standing, OpError> {
-        if !self.is_in_scope(dn)? {
+    fn standing(&self, record: &ChangeRecord, image: &Image, (dn, name): Named<'_>) -> Result<Standing, OpError> {
+        if !self.is_in_scope(name) {
             return Ok(Standing::OutOfScope);
         }
         let is_recorded = image.source == Source::Record;
@@ -286,7 +277,7 @@ impl Feed<'_> {
         {
             return Ok(Standing::Unknown);
         }
-        let standing = self.show(record, image, dn, |shown| {
+        let standing = self.show(record, image, (dn, name), |shown| {
             if !shown.rights.entry.has(Rights::READ) {
                 return Ok(Some(Standing::Hidden));
             }
@@ -328,13 +319,14 @@ impl Feed<'_> {
         &self,
         record: &ChangeRecord,
         image: &Image,
-        dn: &str,
+        (dn, name): Named<'_>,
         read: impl FnOnce(&Shown<'_>) -> Result<T, DirectoryError>,
     ) -> Result<T, DirectoryError> {
         let id = record.entry_id;
         let entry = stored::parse(id, &image.bytes)?;
         let values = FullEntry::new(&self.view.store, &self.view.config.schema, id, &entry);
-        let rights = self.presenter.asker.on(&Subject { id: Some(id), dn: &|| Ok(dn.to_owned()), values: &values })?;
+        let subject = Subject { id: Some(id), dn: &|| Ok(dn.to_owned()), values: &values };
+        let rights = self.presenter.asker.on_with_name(&subject, name)?;
         values.failure().map_or(Ok(()), Err)?;
         read(&Shown {
             id,
@@ -347,7 +339,7 @@ impl Feed<'_> {
 
     /// Builds the entry for `record`. It combines a former name with later values only if that
     /// cannot reveal either of them.
-    fn image(&self, record: &ChangeRecord) -> Result<Image, OpError> {
+    fn image(&self, record: &ChangeRecord, new: &NormDn) -> Result<Image, OpError> {
         let (image, asker) = (Image::latest(self.view, record)?, self.presenter.asker);
         if image.source == Source::Record || *asker.identity() == Identity::Admin {
             return Ok(image);
@@ -360,7 +352,7 @@ impl Feed<'_> {
             let now = asker.on_id(record.entry_id)?;
             self.rights_depend.on_values
                 || self.presenter.depends_on_groups()
-                || !self.show(record, &image, &record.dn, |then| Ok(now.shows_all_of(then.rights)))?
+                || !self.show(record, &image, (&record.dn, new), |then| Ok(now.shows_all_of(then.rights)))?
         };
         if may_reveal { Image::recorded(self.view.schema(), record, image.current_dn) } else { Ok(image) }
     }

@@ -2,7 +2,9 @@
 
 use crate::error::DirectoryError;
 use crate::history::{ChangeRecord, History, Mark, Position};
+use crate::state::change_cache::ParsedChange;
 use crate::state::view::ReadView;
+use std::sync::Arc;
 
 /// The range of changes that a version's history covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,5 +42,24 @@ impl ReadView {
     /// Fails if the store does.
     pub fn next_change(&self, after: Position) -> Result<Option<(Position, ChangeRecord)>, DirectoryError> {
         History::next(&self.store, after)
+    }
+
+    /// Works like [`Self::next_change`], but shares the result with other followers.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn next_parsed_change(&self, after: Position) -> Result<Option<Arc<ParsedChange>>, DirectoryError> {
+        let Some(history) = self.history.as_ref().filter(|history| after < history.head) else { return Ok(None) };
+        // Below the floor, the next record depends on how much each version has trimmed.
+        let cache = (after >= history.floor).then_some(&self.caches.changes);
+        if let Some(known) = cache.and_then(|cache| cache.find(after, self.schema())) {
+            return Ok(Some(known));
+        }
+        let Some((at, record)) = self.next_change(after)? else { return Ok(None) };
+        let change = Arc::new(ParsedChange::new(at, record, self.schema()));
+        if let Some(cache) = cache {
+            cache.keep(after, &change);
+        }
+        Ok(Some(change))
     }
 }

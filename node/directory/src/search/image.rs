@@ -1,18 +1,17 @@
 //! Rebuilds the entry that a record of the history is about.
 
+use super::candidate::Parent;
 use crate::error::{DirectoryError, OpError};
 use crate::history::{ChangeRecord, Difference, RecordKind};
+use crate::state::change_cache::STAMPS;
 use crate::state::view::ReadView;
-use crate::tree::dit;
 use crate::tree::name::Name;
 use crate::tree::stored::{self, Loaded};
+use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::entry::{Attribute, AttributeDescription, Entry};
 use bindery_model::entry_codec;
 use bindery_model::schema::{AttrId, Schema};
 use std::collections::BTreeSet;
-
-/// Every change sets these, so no record lists them.
-pub(super) const STAMPS: [&str; 3] = ["modifyTimestamp", "modifiersName", "entryCSN"];
 
 /// The origin of the values in an image.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,7 +27,6 @@ pub(super) enum Source {
 }
 
 pub(super) struct Image {
-    loaded: Loaded,
     pub(super) bytes: Vec<u8>,
     pub(super) source: Source,
     /// The DN that the entry has now, unless it has been deleted.
@@ -50,23 +48,43 @@ fn has_same_rdn(now: &str, then: &str, schema: &Schema) -> bool {
     now == then || rdn(now).zip(rdn(then)).is_none_or(|(now, then)| now == then)
 }
 
+/// Returns the entry as far as `record` has its values, and the attributes that it lacks.
+fn recorded_entry(schema: &Schema, record: &ChangeRecord) -> (Entry, Vec<AttrId>) {
+    let is_whole = matches!(record.kind(), RecordKind::Add | RecordKind::Delete);
+    let (mut entry, mut gaps) = (Entry::new(), Vec::new());
+    for (description, own) in described(if is_whole { &record.differences } else { &record.content }, schema) {
+        match own.secret || own.too_large {
+            true => gaps.push(description.id),
+            false => entry.attributes.push(Attribute::new(description, [&own.removed[..], &own.added].concat())),
+        }
+    }
+    (entry, gaps)
+}
+
+fn encode(mut loaded: Loaded, schema: &Schema, id: u64) -> Result<Vec<u8>, DirectoryError> {
+    loaded.entry.arrange(schema);
+    entry_codec::encode(loaded.parent, &loaded.rdn, &loaded.entry, &loaded.large, schema)
+        .map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))
+}
+
 impl Image {
     /// Uses the stored values if the entry still exists.
     pub(super) fn latest(view: &ReadView, record: &ChangeRecord) -> Result<Image, OpError> {
-        let (schema, current_dn) = (&*view.config.schema, dit::dn_text(&view.store, record.entry_id)?);
-        if current_dn.is_none() {
+        let (schema, id) = (&*view.config.schema, record.entry_id);
+        let Some(mut bytes) = view.store.get_vec(ID2ENTRY, &tables::id_key(id)).map_err(DirectoryError::from)? else {
             return Image::recorded(schema, record, None);
-        }
-        let mut loaded = stored::load(&view.store, record.entry_id)?;
-        let csn = schema.attribute_id(b"entryCSN");
-        let is_current = csn.is_some_and(|csn| loaded.entry.plain_values(csn).first() == Some(&record.csn))
-            && current_dn.as_ref().is_some_and(|dn| has_same_rdn(dn, &record.dn, schema));
+        };
+        let (entry, csn) = (stored::parse(id, &bytes)?, schema.attribute_id(b"entryCSN"));
+        let current_dn = Parent::new(view, &entry).dn_of_child(entry.rdn())?;
+        let is_current = csn.is_some_and(|csn| entry.values_of(csn).next() == Some(&record.csn))
+            && has_same_rdn(&current_dn, &record.dn, schema);
         let mut source = if is_current { Source::Current } else { Source::Later };
         if !is_current && record.kind() != RecordKind::Modify {
             // The values must fit the name of that time, and the later changes must look newer.
-            let (then, name) = (Image::recorded(schema, record, None)?.loaded.entry, Name::parse(&record.dn, schema)?);
+            let ((then, _), name) = (recorded_entry(schema, record), Name::parse(&record.dn, schema)?);
             let avas = name.dn.rdn().into_iter().flat_map(|rdn| rdn.avas());
             let naming = avas.filter_map(|ava| schema.attribute_id(ava.attribute().as_bytes()));
+            let mut loaded = Loaded::decode(&entry);
             for attribute in naming.chain(csn).filter(|own| then.has(*own)) {
                 if Some(attribute) != csn && loaded.entry.plain_values(attribute) != then.plain_values(attribute) {
                     source = Source::Mixed;
@@ -74,8 +92,9 @@ impl Image {
                 loaded.large.retain(|(own, _)| own.id != attribute);
                 loaded.entry.set(AttributeDescription::plain(attribute), then.plain_values(attribute).to_vec());
             }
+            bytes = encode(loaded, schema, id)?;
         }
-        Image { loaded, bytes: Vec::new(), source, current_dn, gaps: Vec::new() }.encoded(schema, record)
+        Ok(Image { bytes, source, current_dn: Some(current_dn), gaps: Vec::new() })
     }
 
     /// Uses only the values in the record.
@@ -84,23 +103,15 @@ impl Image {
         record: &ChangeRecord,
         current_dn: Option<String>,
     ) -> Result<Image, OpError> {
-        let is_whole = matches!(record.kind(), RecordKind::Add | RecordKind::Delete);
-        let (mut entry, mut gaps) = (Entry::new(), Vec::new());
-        for (description, own) in described(if is_whole { &record.differences } else { &record.content }, schema) {
-            match own.secret || own.too_large {
-                true => gaps.push(description.id),
-                false => entry.attributes.push(Attribute::new(description, [&own.removed[..], &own.added].concat())),
-            }
-        }
-        let (rdn, undecoded, large, taken_in, bytes) = Default::default();
+        let ((entry, gaps), (rdn, undecoded, large, taken_in)) = (recorded_entry(schema, record), Default::default());
         let loaded = Loaded { parent: record.entry_id, entry, undecoded, rdn, large, taken_in, loans: Vec::new() };
-        Image { loaded, bytes, source: Source::Record, current_dn, gaps }.encoded(schema, record)
+        Ok(Image { bytes: encode(loaded, schema, record.entry_id)?, source: Source::Record, current_dn, gaps })
     }
 
     /// Takes the change back. After later changes, the result is only an estimate.
     pub(super) fn undone(&self, view: &ReadView, record: &ChangeRecord) -> Result<Image, OpError> {
         let (schema, layout) = (view.schema(), view.config.layout());
-        let (mut loaded, mut gaps) = (self.loaded.clone(), self.gaps.clone());
+        let (mut loaded, mut gaps) = (Loaded::decode(&stored::parse(record.entry_id, &self.bytes)?), self.gaps.clone());
         gaps.extend(STAMPS.iter().filter_map(|name| schema.attribute_id(name.as_bytes())));
         for (description, difference) in described(&record.differences, schema) {
             if loaded.large.iter().any(|(own, size)| *own == description && layout.reads_whole(*size)) {
@@ -117,15 +128,7 @@ impl Image {
             values.extend_from_slice(&difference.removed);
             loaded.entry.set(description, values);
         }
-        Image { loaded, bytes: Vec::new(), source: self.source, current_dn: self.current_dn.clone(), gaps }
-            .encoded(schema, record)
-    }
-
-    fn encoded(mut self, schema: &Schema, record: &ChangeRecord) -> Result<Image, OpError> {
-        self.loaded.entry.arrange(schema);
-        let Loaded { parent, rdn, entry, large, .. } = &self.loaded;
-        self.bytes = entry_codec::encode(*parent, rdn, entry, large, schema)
-            .map_err(|error| DirectoryError::inconsistent(format!("entry {}: {error}", record.entry_id)))?;
-        Ok(self)
+        let bytes = encode(loaded, schema, record.entry_id)?;
+        Ok(Image { bytes, source: self.source, current_dn: self.current_dn.clone(), gaps })
     }
 }

@@ -7,6 +7,7 @@
 //! `digest` keep their records in the `META` tree.
 
 pub(crate) mod applied;
+pub(crate) mod change_cache;
 pub(crate) mod collections;
 pub(crate) mod counters;
 pub(crate) mod digest;

@@ -1,5 +1,6 @@
 //! One version of the directory, for reading.
 
+use super::change_cache::ChangeCache;
 use super::collections::LastCollections;
 use super::counters::State;
 use super::member_cache::MemberCache;
@@ -67,6 +68,7 @@ pub(crate) struct Caches {
     pub(crate) ranges: RangeCache,
     pub(crate) scopes: ScopeCache,
     pub(crate) readers: ReaderCache,
+    pub(crate) changes: ChangeCache,
     pub(crate) collections: LastCollections,
     /// The ancestors of aliases or referrals, by the naming generation and a hash of their ids.
     pub(crate) ancestors: Recent<(u64, u128), IdSet>,

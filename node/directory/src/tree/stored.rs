@@ -56,16 +56,7 @@ fn load_with(
 ) -> Result<Loaded, DirectoryError> {
     let loaded = records.record(ID2ENTRY, &tables::id_key(id), |bytes| {
         let stored = StoredEntry::parse(bytes).map_err(|error| error.to_string())?;
-        let (entry, undecoded) = decode(&stored);
-        Ok::<_, String>(Loaded {
-            parent: stored.parent(),
-            rdn: stored.rdn().to_owned(),
-            entry,
-            undecoded,
-            large: stored.out_of_line().map(|(attribute, size)| (attribute.description(), size)).collect(),
-            taken_in: Vec::new(),
-            loans: Vec::new(),
-        })
+        Ok::<_, String>(Loaded::new(&stored, decode(&stored)))
     })?;
     match loaded {
         Some(Ok(loaded)) => Ok(loaded),
@@ -82,6 +73,23 @@ pub(crate) fn load_whole(records: &impl Records, id: u64) -> Result<Loaded, Dire
 }
 
 impl Loaded {
+    fn new(stored: &StoredEntry<'_>, (entry, undecoded): (Entry, Undecoded)) -> Loaded {
+        Loaded {
+            parent: stored.parent(),
+            rdn: stored.rdn().to_owned(),
+            entry,
+            undecoded,
+            large: stored.out_of_line().map(|(attribute, size)| (attribute.description(), size)).collect(),
+            taken_in: Vec::new(),
+            loans: Vec::new(),
+        }
+    }
+
+    /// Works like [`load`], for a record that has already been read.
+    pub(crate) fn decode(stored: &StoredEntry<'_>) -> Loaded {
+        Loaded::new(stored, (stored.to_entry(), Undecoded::default()))
+    }
+
     /// Reads the out-of-line attributes that `wanted` selects into the entry.
     pub(crate) fn take_in(
         &mut self,

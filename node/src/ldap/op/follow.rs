@@ -59,6 +59,9 @@ pub struct Follower {
     position: Position,
     /// The log index up to which the client has everything.
     pub caught_up: u64,
+    /// It has caught up, and had nothing to send. A persistent search never pauses, because it
+    /// would miss an entry that matches only briefly.
+    pub may_pause: bool,
     cookie_sent: Instant,
     /// The identity of a search with proxied authorization.
     acts_as: Option<Identity>,
@@ -109,6 +112,7 @@ impl Follower {
             order,
             position,
             caught_up: 0,
+            may_pause: false,
             cookie_sent: Instant::now(),
             acts_as: connection.is_proxy().then(|| connection.identity.clone()),
         }))
@@ -133,10 +137,13 @@ impl Follower {
             _ if self.query.is_late(began) => return Err(Answer::time_limit()),
             _ => {}
         }
+        let output_before = connection.output.len();
         let halt = match self.stage {
             Stage::Content => self.send_content(connection, &view, began)?,
             _ => self.pass(connection, &view, began)?,
         };
+        self.may_pause = matches!((&halt, &self.protocol), (Halt::CaughtUp, Protocol::Sync { .. }))
+            && connection.output.len() == output_before;
         match (halt, self.stage) {
             (Halt::SizeLimit, _) => return Err(Answer::size_limit()),
             (Halt::Large(bytes), _) => return Ok(Slice::large(bytes)),
@@ -196,23 +203,24 @@ impl Follower {
         let (full, output, id) = (connection.server.unsent.share(), &mut connection.output, query.message_id);
         let (selection, mut sent) = (query.selection(), 0);
         let halt = view.with_feed(&query.request(&selection), &connection.identity, |feed| {
-            while let Some((at, record)) = view.next_change(*position)? {
-                if query.for_replica && *stage != Stage::Replay && feed.needs_refresh(&record)? {
+            while let Some(change) = view.next_parsed_change(*position)? {
+                let (at, record) = (change.at, &change.record);
+                if query.for_replica && *stage != Stage::Replay && feed.needs_refresh(&change)? {
                     return Ok(Halt::NeedsRefresh);
                 }
-                let update = if let Stage::Probe(_) = stage { Update::None } else { feed.update(at.mark, &record)? };
+                let update = if let Stage::Probe(_) = stage { Update::None } else { feed.update(&change)? };
                 match (&update, &mut *protocol) {
                     (Update::None, _) => {}
                     (Update::Large(bytes), _) => return Ok(Halt::Large(*bytes)),
                     _ if *stage == Stage::Replay && query.size_left == Some(sent) => return Ok(Halt::SizeLimit),
                     (_, Protocol::Persistent(wanted)) => {
-                        notify::entry_change(view, output, id, (&record, at.mark), &update, wanted)
+                        notify::entry_change(view, output, id, (record, at.mark), &update, wanted)
                     }
                     (_, Protocol::Sync { cookie, .. }) => {
                         let csns = CsnRange::new(cookie.mark, at);
                         // A cookie covers a whole log entry, so it comes with the last change.
                         let cookie = (at == at.mark.end()).then(|| cookie.advance(at.mark));
-                        let subject = (&record, view.binary_uuid(&record.uuid));
+                        let subject = (record, view.binary_uuid(&record.uuid));
                         notify::sync_update(
                             view,
                             output,

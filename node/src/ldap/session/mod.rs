@@ -4,6 +4,7 @@
 //! responses together. A long search runs in slices. Between slices, the session flushes results,
 //! checks for Abandon and Unbind, and yields to other tasks.
 
+mod followers;
 mod search;
 mod stop;
 
@@ -19,11 +20,10 @@ use tokio::sync::watch;
 use tokio::time::{Sleep, sleep};
 
 use super::connection::Connection;
-use super::dispatch::{self, Interruption, Step};
+use super::dispatch::{self, Step};
 use super::large::{LargePermit, RECEIVED_COPIES};
 use super::link::Link;
 use super::op::follow::Follower;
-use super::op::query::{Slice, Sliced};
 use super::op::search::Started;
 use super::respond::{self, Answer};
 use super::server::Server;
@@ -95,6 +95,8 @@ pub struct Session {
     followers: Vec<Follower>,
     /// When the followers last saw a change or checked the quorum.
     checked: Instant,
+    /// Their last wait for a change was shorter than [`limits::FOLLOW_PAUSE`].
+    changes_are_frequent: bool,
     buffers: &'static Buffers,
     /// Runs while the client is active, so that a request arms no timer of its own.
     tick: Option<Pin<Box<Sleep>>>,
@@ -121,6 +123,7 @@ impl Session {
             incoming: None,
             followers: Vec::new(),
             checked: Instant::now(),
+            changes_are_frequent: false,
             buffers,
             tick: None,
             is_active: false,
@@ -315,63 +318,6 @@ impl Session {
         }
         self.flush().await?;
         Ok(Next::Read)
-    }
-
-    /// Ends the followers that `message` abandons or cancels. A bind ends them all, because they
-    /// must not continue with other rights.
-    fn interrupt_followers(&mut self, message: &[u8]) {
-        let Some(interruption) = dispatch::interruption(message) else { return };
-        self.followers.retain_mut(|follower| match interruption {
-            Interruption::Abandon(id) | Interruption::Cancel(id) if id != follower.query().message_id => true,
-            Interruption::Cancel(id) => {
-                follower.fail(&mut self.connection, &Answer::canceled());
-                self.connection.canceled.push(id);
-                false
-            }
-            _ => false,
-        });
-    }
-
-    /// Returns whether there are followers that may run. They pause while a large request arrives.
-    /// Otherwise they could wait for the memory that it holds, or cost it its place in the queue.
-    fn can_follow(&self) -> bool {
-        let size = || frame::message_size(&self.input[self.start..], self.connection.message_bytes_max());
-        !self.followers.is_empty() && size().ok().flatten().unwrap_or(0) <= self.buffers.free_bytes
-    }
-
-    /// Runs a follower until it waits for changes, and then keeps it.
-    async fn follow(&mut self, mut follower: Follower) -> Result<(), End> {
-        if self.followers.len() == limits::FOLLOWERS_PER_CONNECTION {
-            follower.fail(&mut self.connection, &Answer::many_followers());
-        } else if self.run_search(&mut follower).await? == Slice::Waiting {
-            self.followers.push(follower);
-        }
-        Ok(())
-    }
-
-    /// Waits for more input, or for news for a follower. Followers wake the session regularly, so
-    /// their connection never counts as idle.
-    async fn wait(&mut self) -> Result<(), End> {
-        let Some(index) = self.followers.iter().map(|follower| follower.caught_up).min().filter(|_| self.can_follow())
-        else {
-            return self.read_more().await;
-        };
-        let reads = self.connection.server.reads.clone();
-        let changed = if self.checked.elapsed() >= 2 * limits::FOLLOW_TICK {
-            // Frequent requests have interrupted every wait before it could check the quorum.
-            Box::pin(reads.require_recent_quorum()).await
-        } else {
-            tokio::select! {
-                biased;
-                read = self.read_more() => return read,
-                changed = Box::pin(reads.wait_for_change(index)) => changed,
-            }
-        };
-        self.checked = Instant::now();
-        if let Err(answer) = changed.map_err(Answer::from) {
-            self.followers.drain(..).for_each(|follower| follower.fail(&mut self.connection, &answer));
-        }
-        Ok(())
     }
 
     /// Returns the output size at which the session flushes.

@@ -109,12 +109,14 @@ impl<'a> Replica<'a> {
         let followed = ask.with_request(|request| {
             view.with_feed(request, &ask.identity, |feed| {
                 for (at, record) in changes(&view, self.position).into_iter().take(limit) {
-                    if ask.for_replica && feed.needs_refresh(&record)? {
+                    let change = view.next_parsed_change(self.position)?.unwrap();
+                    assert_eq!((change.at, &change.record), (at, &record));
+                    if ask.for_replica && feed.needs_refresh(&change)? {
                         (self.content, self.position) = (result(&view, &ask), head(node));
                         self.refreshes += 1;
                         break;
                     }
-                    self.take(&record, &feed.update(at.mark, &record)?, readable);
+                    self.take(&record, &feed.update(&change)?, readable);
                     self.position = at;
                 }
                 Ok(())
@@ -253,14 +255,24 @@ fn a_persistent_search_on_member_of_reports_the_deletion_of_a_member() {
     let before = head(&node);
     node.delete(ANN).unwrap();
     let view = node.view();
-    let (_, deletion) = changes(&view, before).remove(0);
+    let deletion = view.next_parsed_change(before).unwrap().unwrap();
     for (class, is_reported) in [("person", true), ("device", false)] {
         let filter = format!("(&(objectClass={class})(memberOf={GROUP}))");
         let reported = Ask { filter: &filter, ..Ask::default() }.with_request(|request| {
-            view.with_feed(request, &ADMIN, |feed| {
-                Ok(matches!(feed.update(head(&node).mark, &deletion)?, Update::Deleted { .. }))
-            })
+            view.with_feed(request, &ADMIN, |feed| Ok(matches!(feed.update(&deletion)?, Update::Deleted { .. })))
         });
         assert_eq!(reported, Ok(is_reported), "{filter}");
     }
+}
+
+#[test]
+fn followers_share_a_change_only_with_the_versions_that_have_it() {
+    let mut node = two_people();
+    let (earlier, before) = (node.view(), head(&node));
+    let [first, second] = [ANN, BOB].map(|dn| {
+        node.delete(dn).unwrap();
+        node.view().next_parsed_change(before).unwrap().unwrap()
+    });
+    assert!(std::ptr::eq(&*first, &*second));
+    assert!(earlier.next_parsed_change(before).unwrap().is_none());
 }

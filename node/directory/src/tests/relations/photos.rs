@@ -72,8 +72,9 @@ fn answers_do_not_depend_on_where_a_photo_is() {
 fn followed(node: &Node, before: Position) -> Vec<String> {
     let (view, ask) = (node.view(), Ask { filter: "(jpegPhoto=*)", attributes: &["uid"], ..Ask::default() });
     let describe = |(at, record): (Position, ChangeRecord)| {
+        let change = crate::ParsedChange::new(at, record.clone(), view.schema());
         let told = ask.with_request(|request| {
-            view.with_feed(request, &ADMIN, |feed| feed.update(at.mark, &record).map(|own| format!("{own:?}")))
+            view.with_feed(request, &ADMIN, |feed| feed.update(&change).map(|own| format!("{own:?}")))
         });
         let counts: Vec<_> = record.differences.iter().map(|own| (own.removed.len(), own.added.len())).collect();
         format!("{counts:?} {}", told.unwrap())

@@ -10,7 +10,6 @@ mod scan;
 mod select;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bindery_directory::history::{Mark, Position};
 use bindery_directory::{ReadLevel, ReadView};
@@ -21,11 +20,10 @@ use tonic::Status;
 
 use crate::admin::shared::Shared;
 use crate::admin::stream::IDLE_TIMEOUT;
+use crate::limits;
 use scan::{Progress, Scan};
 use select::Selector;
 
-/// A watch that has caught up pauses for this long, so that a busy node serves it in batches.
-const WATCH_PAUSE: Duration = Duration::from_millis(20);
 /// The most LDIF in one reply. A record with many short values can exceed the limit of a message.
 const LDIF_BYTES_MAX: usize = 256 << 10;
 
@@ -116,8 +114,7 @@ async fn run(shared: &Shared, mut scan: Scan, replies: &Sender) -> Result<(), St
             Progress::More => {}
             Progress::Complete => return Ok(()),
             Progress::CaughtUp { applied } => {
-                tokio::time::sleep(WATCH_PAUSE).await;
-                let changed = shared.parts.reads.wait_for_change(applied).await;
+                let changed = shared.parts.reads.wait_for_change(applied, Some(limits::FOLLOW_PAUSE)).await;
                 changed.map_err(|error| Status::unavailable(error.to_string()))?;
             }
         }
