@@ -35,8 +35,9 @@ impl ReadView {
         (test, assertion): (&AttributeTest, &Assertion),
         looks: &Cell<u64>,
     ) -> Result<bool, DirectoryError> {
-        if !self.provides(|id| test.has_id(id))? {
-            return Ok(false);
+        let is_provided = self.provides(|id| test.has_id(id))?;
+        if !is_provided || looks.get() == 0 {
+            return Ok(is_provided);
         }
         let item = ResolvedFilter::Item { attribute: test.clone(), assertion: assertion.clone() };
         Ok(self.collections()?.all.iter().any(|own| {

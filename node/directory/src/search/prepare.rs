@@ -28,10 +28,12 @@ use bindery_model::schema::AttrId;
 use std::cell::Cell;
 use std::sync::Arc;
 
-/// Up to this many candidates are tested for `memberOf` without reading the group.
+/// Up to this many candidates are tested without a look at groups or subentries.
 const TESTED_RATHER_THAN_LISTED: u64 = 16;
 /// Members that one plan looks up, in about 100 ms. Beyond that, a scan at least yields to others.
 const MEMBERS_LISTED_MAX: u64 = 50_000;
+/// Testing a candidate that inherits values takes longer than this many looks at subentries.
+const LOOKS_PER_CANDIDATE: u64 = 8;
 
 /// The resolved base of a search.
 pub(super) enum Base {
@@ -109,7 +111,7 @@ impl ReadView {
         if !uses_groups && !self.provides(|id| resolved.mentions(id))? {
             return plan::choose(&planner, resolved);
         }
-        let (groups, budget, looks) = (self.groups_for(asker, memo), Cell::new(0), Cell::new(LOOKS_AT_ONCE));
+        let (groups, budget, looks) = (self.groups_for(asker, memo), Cell::new(0), Cell::new(0));
         let adjust = |test: &AttributeTest, assertion: &Assertion, indexed| match &groups {
             // No index knows inherited values.
             _ if self.may_inherit_match((test, assertion), &looks)? => Ok(Node::All { exact: false }),
@@ -118,20 +120,18 @@ impl ReadView {
         };
         let planner = Planner { adjust: Some(&adjust), ..planner };
         // A login filter names one person and a large group. Then the person is simply tested.
-        let without_members = plan::choose(&planner, resolved)?;
-        if !uses_groups {
-            return Ok(without_members);
-        }
-        let mut candidates = without_members.estimate();
+        let cheap = plan::choose(&planner, resolved)?;
+        let mut candidates = cheap.estimate();
         if candidates > TESTED_RATHER_THAN_LISTED
             && let Some(ids) = strategy::scope_ids(self, scope, candidates.min(SUBTREE_LISTED as u64), false)?
         {
             candidates = candidates.min(ids.len());
         }
         if candidates <= TESTED_RATHER_THAN_LISTED {
-            return Ok(without_members);
+            return Ok(cheap);
         }
         budget.set(candidates.min(MEMBERS_LISTED_MAX));
+        looks.set(candidates.saturating_mul(LOOKS_PER_CANDIDATE).min(LOOKS_AT_ONCE));
         plan::choose(&planner, resolved)
     }
 

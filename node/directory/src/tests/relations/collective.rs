@@ -44,6 +44,8 @@ fn an_index_serves_the_items_that_no_inherited_value_satisfies() {
         ("(name=lisbon)", None, &["uid=ann", "uid=bob"]),
         ("(&(name=lisbon)(!(name=porto)))", None, &["uid=bob"]),
         ("(&(name=lisbon)(name=porto))", Some(1), &["uid=ann"]),
+        // The index on `name` would leave none, but one candidate is cheaper than the subentries.
+        ("(&(uid=ann)(name=faro))", Some(1), &[]),
     ] {
         let plan = node.view().explain(TOP, Scope::Subtree, &Filter::parse(filter).unwrap(), &ADMIN).unwrap();
         assert_eq!((plan.candidates, &strs(&node.matching(&ADMIN, filter))[..]), (candidates, found), "{filter}");
