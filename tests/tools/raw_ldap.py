@@ -4,7 +4,7 @@ import socket
 
 from servers import Broken
 
-SEARCH_ENTRY = 0x64
+SEARCH_ENTRY, INTERMEDIATE_RESPONSE = 0x64, 0x79
 ADD, DELETE, REPLACE = range(3)
 TIMEOUT_S = 60
 
@@ -98,6 +98,10 @@ def dereference(name: str, *wanted: str) -> bytes:
     return control("1.3.6.1.4.1.4203.666.5.16", element(0x30, text(name), element(0x30, *map(text, wanted))))
 
 
+def refresh_and_persist() -> bytes:
+    return control("1.3.6.1.4.1.4203.1.9.1.1", b"\x0a\x01\x03")
+
+
 def with_controls(request: bytes, *controls: bytes) -> bytes:
     return request + element(0xA0, *controls)
 
@@ -112,7 +116,10 @@ class Client:
         self.stream = self.socket.makefile("rb")
 
     def call(self, request: bytes, code: int = 0) -> list[bytes]:
-        """Sends `request`, and returns the messages of its response. Fails unless its result is `code`."""
+        """Sends `request`, and returns the messages of its response. Fails unless its result is `code`.
+
+        A sync search that persists has no result. Its response ends with the refresh.
+        """
         self.socket.sendall(message(request))
         messages = []
         while True:
@@ -122,6 +129,6 @@ class Client:
             messages.append(head + long_form + response)
             if response[3] != SEARCH_ENTRY:
                 break
-        if response[5:8] != bytes([0x0A, 1, code]):
+        if response[3] != INTERMEDIATE_RESPONSE and response[5:8] != bytes([0x0A, 1, code]):
             raise Broken(f"{request[:200]!r} has failed: {response!r}")
         return messages
