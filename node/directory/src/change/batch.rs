@@ -147,11 +147,6 @@ impl Batch {
         self.config.asker(&self.txn, &self.state.repairs, identity, self.peer.as_deref())
     }
 
-    /// Returns whether the requester may learn that entry `id` exists.
-    pub(crate) fn knows(&self, context: &Context, id: u64) -> Result<bool, DirectoryError> {
-        Ok(self.asker(&context.identity).on_id(id)?.discloses_entry())
-    }
-
     /// Returns the `matchedDN` (RFC 4511 4.1.9), the nearest ancestor that the requester may see.
     ///
     /// Starts at entry `nearest`, whose DN is `name` without its first `missing` RDNs.
@@ -162,8 +157,9 @@ impl Batch {
         mut nearest: Option<u64>,
         mut missing: usize,
     ) -> Result<Option<String>, DirectoryError> {
+        let asker = self.asker(&context.identity);
         while let Some(id) = nearest {
-            if self.knows(context, id)? {
+            if asker.on_id(id)?.discloses_entry() {
                 return Ok(name.above(missing));
             }
             nearest = dit::parent_record(&self.txn, id)?.map(|record| record.parent).filter(|id| *id != ROOT_ID);

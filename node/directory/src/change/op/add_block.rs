@@ -1,6 +1,6 @@
 //! Adds a block of up to 1,000 entries atomically. A single add is a block of one.
 
-use crate::access::{self, Identity, Rights, Subject, Table};
+use crate::access::{self, Asker, Identity, Rights, Subject, Table};
 use crate::change::batch::{Batch, require_children};
 use crate::change::context::Context;
 use crate::change::new_entry::{Origin, Spelled, checked, given, naming_context, stored_rdn};
@@ -22,6 +22,7 @@ use crate::tree::tables::{self, DN, PARENT, ParentRecord, ROOT_ID};
 use bindery_model::dn::NormDn;
 use bindery_model::entry::{Attribute, Entry};
 use bindery_model::schema::Schema;
+use bindery_store::WriteTxn;
 use std::collections::BTreeMap;
 
 /// The number of entries to check or write before yielding the CPU, about half a millisecond of
@@ -133,7 +134,8 @@ impl<'a> Plan<'a> {
     pub(crate) fn decide(&mut self, batch: &Batch, add: Add) -> Result<(), Stop> {
         let schema = &*batch.config.schema;
         let name = Name::parse(&add.dn, schema)?;
-        let place = self.place(batch, &name)?;
+        let asker = batch.asker(&self.context.identity);
+        let place = self.place(batch, &asker, &name)?;
         let target = match (place, self.mode) {
             (Slot::New { parent, key }, _) => Target::New { parent, key },
             (Slot::Existing { .. }, ExistingMode::Error) => {
@@ -156,7 +158,7 @@ impl<'a> Plan<'a> {
             }
         };
         let mut entry = checked(self.origin, schema, &self.operational, &mut self.spelled, &name, given(add))?;
-        let overrides = self.require_entry(batch, &name, &entry)?;
+        let overrides = self.require_entry(batch, &asker, &name, &entry)?;
         if let Target::Replace { loaded, .. } = &target {
             // A dump is complete, so account state that it omits must not be carried over.
             if !self.operational.is_dumped(&entry) {
@@ -201,9 +203,15 @@ impl<'a> Plan<'a> {
     }
 
     /// Refuses an entry that the requester may not add. Returns its [`relax::overrides`].
-    fn require_entry(&self, batch: &Batch, name: &Name, entry: &Entry) -> Result<Vec<Attribute>, Stop> {
+    fn require_entry(
+        &self,
+        batch: &Batch,
+        asker: &Asker<'_, WriteTxn>,
+        name: &Name,
+        entry: &Entry,
+    ) -> Result<Vec<Attribute>, Stop> {
         let dn = || Ok(name.dn.to_string());
-        let rights = batch.asker(&self.context.identity).on(&Subject { id: None, dn: &dn, values: entry })?;
+        let rights = asker.on(&Subject { id: None, dn: &dn, values: entry })?;
         if !rights.entry.has(Rights::ADD) {
             return Err(access::no_access("add this entry").into());
         }
@@ -218,18 +226,18 @@ impl<'a> Plan<'a> {
     }
 
     /// Finds the entry's place in the tree, taking earlier entries of this block into account.
-    fn place(&self, batch: &Batch, name: &Name) -> Result<Slot, Stop> {
+    fn place(&self, batch: &Batch, asker: &Asker<'_, WriteTxn>, name: &Name) -> Result<Slot, Stop> {
         let context = naming_context(&batch.config.settings, name)?;
         if context.norm == name.norm {
-            require_children(self.context, &batch.asker(&self.context.identity), ROOT_ID, Rights::ADD)?;
+            require_children(self.context, asker, ROOT_ID, Rights::ADD)?;
             let key = tables::dn_key(ROOT_ID, &suffix_rdn_key(&name.norm));
             return Ok(match self.lookup(batch, &key)? {
                 Some(id) => Slot::Existing { id },
                 None => Slot::New { parent: ROOT_ID, key },
             });
         }
-        let parent = self.parent(batch, name, &context.norm)?;
-        require_children(self.context, &batch.asker(&self.context.identity), parent, Rights::ADD)?;
+        let parent = self.parent(batch, asker, name, &context.norm)?;
+        require_children(self.context, asker, parent, Rights::ADD)?;
         let leaf = name.norm.rdns().first().map(|rdn| rdn.as_bytes()).unwrap_or_default();
         let key = tables::dn_key(parent, leaf);
         Ok(match self.lookup(batch, &key)? {
@@ -245,7 +253,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    fn parent(&self, batch: &Batch, name: &Name, context: &NormDn) -> Result<u64, Stop> {
+    fn parent(&self, batch: &Batch, asker: &Asker<'_, WriteTxn>, name: &Name, context: &NormDn) -> Result<u64, Stop> {
         let rdns = name.norm.rdns();
         let below = rdns.len() - context.rdns().len();
         // Earlier entries of this block are not stored yet. They need no access check, because
@@ -270,7 +278,7 @@ impl<'a> Plan<'a> {
             let key = tables::dn_key(id, rdns[at].as_bytes());
             id = self.lookup(batch, &key)?.ok_or_else(|| missing(at + 1, Some(id)))?;
         }
-        if is_stored(id) && !batch.knows(self.context, id)? {
+        if is_stored(id) && !asker.on_id(id)?.discloses_entry() {
             return Err(missing(1, Some(id)));
         }
         Ok(id)
