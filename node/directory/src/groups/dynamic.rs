@@ -76,10 +76,10 @@ impl DynamicGroups {
                 texts.extend_from_slice(part);
             }
         })?;
-        let index = source.last_urls.get_or_parse(texts, || {
+        let index = source.last_urls.get_or_make(texts, || {
             let mut urls = Vec::new();
             source.each_url(|group, text| urls.extend(source.parse_url(text).map(|url| (group, url))))?;
-            Ok::<_, DirectoryError>(urls)
+            Ok::<_, DirectoryError>(UrlIndex::new(urls))
         })?;
         Ok(self.index.get_or_init(|| index))
     }

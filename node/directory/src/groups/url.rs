@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 
 /// Limits the filter, which runs for every entry whose `memberOf` is read.
 const URL_BYTES_MAX: usize = 8 << 10;
-/// A filter with this many items takes about as long as normalising a DN.
+/// An estimate of how many filter items cost as much as normalising a DN.
 const SHORT_ITEMS_MAX: usize = 8;
 
 /// The parts of an LDAP URL that names no host.

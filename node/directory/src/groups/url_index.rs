@@ -4,19 +4,18 @@
 //! values to their URLs.
 
 use super::url::MemberUrl;
+use crate::tree::last::Last;
 use bindery_model::filter::{Assertion, AttributeTest, EntryValues, ResolvedFilter};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::Schema;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// With more values, the filters are faster, because they look one up instead of reading all.
 const VALUES_READ_MAX: usize = 256;
 
 /// The URLs of all dynamic groups.
 #[derive(Debug)]
-pub(super) struct UrlIndex {
+pub(crate) struct UrlIndex {
     /// Each with the id of its group.
     urls: Vec<(u64, MemberUrl)>,
     /// The positions in `urls` of those that require a value, and of those that do not.
@@ -28,7 +27,7 @@ type ByKey = BTreeMap<Vec<u8>, Vec<usize>>;
 type Equality<'a> = (&'a AttributeTest, MatchingRule, &'a [u8]);
 
 impl UrlIndex {
-    fn new(urls: Vec<(u64, MemberUrl)>) -> UrlIndex {
+    pub(super) fn new(urls: Vec<(u64, MemberUrl)>) -> UrlIndex {
         let mut uses = BTreeMap::<Equality<'_>, usize>::new();
         for (_, url) in &urls {
             required(&url.filter, &mut |item| *uses.entry(item).and_modify(|count| *count += 1).or_insert(1));
@@ -74,24 +73,7 @@ impl UrlIndex {
 }
 
 /// The index that was built last under one configuration, and the texts that it was built from.
-/// Equal texts give an equal index, so even apply may use it.
-#[derive(Debug, Default)]
-pub(crate) struct LastUrls(Mutex<Option<(Vec<u8>, Arc<UrlIndex>)>>);
-
-impl LastUrls {
-    pub(super) fn get_or_parse<E>(
-        &self,
-        texts: Vec<u8>,
-        parse: impl FnOnce() -> Result<Vec<(u64, MemberUrl)>, E>,
-    ) -> Result<Arc<UrlIndex>, E> {
-        if let Some((_, index)) = self.0.lock().as_ref().filter(|(own, _)| *own == texts) {
-            return Ok(index.clone());
-        }
-        let index = Arc::new(UrlIndex::new(parse()?));
-        *self.0.lock() = Some((texts, index.clone()));
-        Ok(index)
-    }
-}
+pub(crate) type LastUrls = Last<Vec<u8>, UrlIndex>;
 
 /// Returns the cheapest items of which every match of `filter` satisfies one, and their cost.
 fn required<'a>(

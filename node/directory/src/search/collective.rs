@@ -70,16 +70,14 @@ impl ReadView {
             naming_generation: self.naming_generation,
             config: Arc::downgrade(&self.config),
         };
-        if let Some(known) = self.caches.collections.find(&source) {
-            return Ok(known);
-        }
-        let mut all = Vec::new();
-        for id in ids.iter_from(0) {
-            all.extend(
-                self.collection(stored::load_whole(&self.store, id)?.entry, self.dn_of(id)?.unwrap_or_default()),
-            );
-        }
-        Ok(self.caches.collections.keep(source, Collections::new(all)))
+        self.caches.collections.get_or_make(source, || {
+            let mut all = Vec::new();
+            for id in ids.iter_from(0) {
+                let entry = stored::load_whole(&self.store, id)?.entry;
+                all.extend(self.collection(entry, self.dn_of(id)?.unwrap_or_default()));
+            }
+            Ok(Collections::new(all))
+        })
     }
 
     fn collection(&self, mut entry: Entry, dn: String) -> Option<Collection> {

@@ -187,11 +187,11 @@ impl Feed<'_> {
         if now != Standing::InResult {
             // After later changes, `before` is only a guess. A needless deletion does no harm.
             // Two loads can leave the same CSN, so only a fresh one proves that there were none.
-            let is_last = || is_current && at.mark.has_stamped(&record.csn);
-            let guesses_rights = may_cross && !is_last() && self.rights_depend.on_values;
+            let is_guess = may_cross && !(is_current && at.mark.has_stamped(&record.csn));
+            let guesses_rights = is_guess && self.rights_depend.on_values;
             // The current rights decide whether a dynamic membership shows, even for `before`.
             let guesses_groups = self.presenter.tests_groups && self.rights_depend.on_values;
-            let guesses_match = may_cross && (!is_last() || guesses_groups || kind == RecordKind::Rename);
+            let guesses_match = is_guess || may_cross && (guesses_groups || kind == RecordKind::Rename);
             let dn = if self.rights_depend_on_groups() { "" } else { old_dn };
             return Ok(match before {
                 Standing::OutOfScope => Update::None,

@@ -32,7 +32,7 @@ use std::sync::Arc;
 const TESTED_RATHER_THAN_LISTED: u64 = 16;
 /// Members that one plan looks up, in about 100 ms. Beyond that, a scan at least yields to others.
 const MEMBERS_LISTED_MAX: u64 = 50_000;
-/// Testing a candidate that inherits values takes longer than this many looks at subentries.
+/// An estimate of how many looks at subentries cost as much as testing one candidate.
 const LOOKS_PER_CANDIDATE: u64 = 8;
 
 /// The resolved base of a search.

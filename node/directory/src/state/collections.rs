@@ -1,15 +1,15 @@
 //! Holds the parsed collective attribute subentries, and finds those that select an entry.
 
 use crate::settings::Configuration;
+use crate::tree::last::Last;
 use crate::tree::subtree_specification::SubtreeSpecification;
 use bindery_model::dn::{NormDn, NormRdn};
 use bindery_model::entry::Entry;
 use bindery_model::filter::EntryValues;
 use bindery_model::schema::{AttrId, Schema};
 use bindery_store::TreeDigest;
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 
 /// A collective attribute subentry.
 #[derive(Debug)]
@@ -69,17 +69,11 @@ pub(crate) struct Source {
     pub(crate) config: Weak<Configuration>,
 }
 
-/// The collections that were parsed last. Few writes change them.
-#[derive(Debug, Default)]
-pub(crate) struct LastCollections(Mutex<Option<(Source, Arc<Collections>)>>);
-
-impl LastCollections {
-    pub(crate) fn find(&self, source: &Source) -> Option<Arc<Collections>> {
+impl PartialEq for Source {
+    fn eq(&self, other: &Source) -> bool {
         let key = |own: &Source| (own.records, own.values, own.naming_generation, own.config.as_ptr());
-        self.0.lock().as_ref().filter(|(own, _)| key(own) == key(source)).map(|(_, kept)| kept.clone())
-    }
-
-    pub(crate) fn keep(&self, source: Source, collections: Collections) -> Arc<Collections> {
-        self.0.lock().insert((source, Arc::new(collections))).1.clone()
+        key(self) == key(other)
     }
 }
+
+pub(crate) type LastCollections = Last<Source, Collections>;

@@ -11,10 +11,8 @@ use bindery_model::entry_codec::{StoredEntry, Undecoded};
 use bindery_model::schema::{AttrId, Schema};
 use bindery_store::Loan;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// An entry that has been read from the store.
-#[derive(Clone)]
 pub(crate) struct Loaded {
     pub(crate) parent: u64,
     pub(crate) rdn: String,
@@ -27,12 +25,12 @@ pub(crate) struct Loaded {
     /// The out-of-line attributes whose values have been read into `entry`.
     pub(crate) taken_in: Vec<AttributeDescription>,
     /// The memory for those values.
-    pub(crate) loans: Vec<Arc<Loan>>,
+    pub(crate) loans: Vec<Loan>,
 }
 
 /// Reads entry `id`, which must exist, without its out-of-line values.
 pub(crate) fn load(records: &impl Records, id: u64) -> Result<Loaded, DirectoryError> {
-    load_with(records, id, |stored| (stored.to_entry(), Undecoded::default()))
+    load_with(records, id, Loaded::decode)
 }
 
 /// Works like [`load`], but may leave out the values of the types for which `is_read` is false.
@@ -44,19 +42,19 @@ pub(crate) fn load_partly(
 ) -> Result<Loaded, DirectoryError> {
     load_with(records, id, |stored| match stored.has_out_of_line() && !layout.separates_photos {
         // At low feature levels, a modify checks all values of such an entry.
-        true => (stored.to_entry(), Undecoded::default()),
-        false => stored.to_entry_partly(|own| !is_read(own.id()) && out_of_line::is_small(own)),
+        true => Loaded::decode(stored),
+        false => Loaded::new(stored, stored.to_entry_partly(|own| !is_read(own.id()) && out_of_line::is_small(own))),
     })
 }
 
 fn load_with(
     records: &impl Records,
     id: u64,
-    decode: impl Fn(&StoredEntry<'_>) -> (Entry, Undecoded),
+    decode: impl Fn(&StoredEntry<'_>) -> Loaded,
 ) -> Result<Loaded, DirectoryError> {
     let loaded = records.record(ID2ENTRY, &tables::id_key(id), |bytes| {
         let stored = StoredEntry::parse(bytes).map_err(|error| error.to_string())?;
-        Ok::<_, String>(Loaded::new(&stored, decode(&stored)))
+        Ok::<_, String>(decode(&stored))
     })?;
     match loaded {
         Some(Ok(loaded)) => Ok(loaded),
@@ -102,7 +100,7 @@ impl Loaded {
         self.large = left;
         let taken: Vec<Large> = taken;
         for (description, size) in taken {
-            self.loans.extend(records.loan((size.bytes as usize).saturating_mul(WORKING_COPIES)).map(Arc::new));
+            self.loans.extend(records.loan((size.bytes as usize).saturating_mul(WORKING_COPIES)));
             let values = out_of_line::read(records, &out_of_line::prefix(id, &description), usize::MAX)?;
             self.entry.attributes.push(Attribute::new(description.clone(), values));
             self.taken_in.push(description);
