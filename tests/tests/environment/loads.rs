@@ -1,5 +1,10 @@
 //! Loads that meet a limit.
 
+use std::time::Instant;
+
+use bindery_model::password::Scheme;
+use bindery_tests::process::ProcessCluster;
+
 use crate::support::*;
 
 #[test]
@@ -14,5 +19,23 @@ fn an_entry_too_large_for_the_log_is_reported_before_anything_is_added() {
         let output = node.admin(&["load", "--existing", "replace", &file(node, "input.ldif", ldif)]);
         fails(&output, "add those with ldapmodify");
         assert_eq!(found(node, "(uid=*)"), Some(0));
+    }
+}
+
+#[test]
+fn a_load_stops_hashing_when_its_client_has_left() {
+    for cluster in [ProcessCluster::start(single()), loaded(single(), &people(1))] {
+        let node = &cluster.nodes[0];
+        let ended = || node.output().matches("load ended").count();
+        let (before, input) = (ended(), file(node, "input.ldif", people(2000).replace(HASH, "clear")));
+        fails(&node.admin(&["load", "--existing", "replace", &input]), "clear passwords (");
+        let began = Instant::now();
+        // Hashes are the clock, because a busy machine slows down both sides. A batch has 256.
+        let mut hashes = 0;
+        while ended() == before {
+            std::hint::black_box(Scheme::Argon2id.hash(b"clear", [7; 16]));
+            hashes += 1;
+            assert!(hashes < 100, "the load still runs after {:?}", began.elapsed());
+        }
     }
 }

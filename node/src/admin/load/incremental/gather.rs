@@ -101,9 +101,7 @@ impl Gatherer<'_> {
     }
 
     fn take(&mut self, batch: &mut Vec<Parsed>) -> Result<(), Stopped> {
-        if self.job.replies.is_closed() {
-            return Err(Stopped("the client disconnected".to_owned()));
-        }
+        self.job.require_client()?;
         if self.job.options.mirror {
             batch.iter_mut().try_for_each(|parsed| self.reuse_hashes(parsed))?;
         }
@@ -133,6 +131,7 @@ impl Gatherer<'_> {
         let parts = &self.job.shared.parts;
         let stored = parts.directory.view().password_hashes_at(&add.dn)?;
         for hash in stored {
+            self.job.require_client()?;
             for (at, (attribute, value)) in clear.clone().into_iter().enumerate() {
                 let value = &mut add.attributes[attribute].values[value];
                 let verifying =
@@ -163,13 +162,14 @@ impl Gatherer<'_> {
         let scheme = self.job.options.scheme;
         let started = std::time::Instant::now();
         let hashing = stream::iter(work.into_iter().map(|(place, clear)| async move {
-            let hashed = passwords.hash(scheme, clear).await;
+            self.job.require_client()?;
+            let hashed = passwords.hash(scheme, clear).await.map_err(|error| Stopped(error.to_string()));
             Counters::add(&counters.passwords_hashed, 1);
             hashed.map(|hashed| (place, hashed))
         }));
         let hashed = self.runtime.block_on(hashing.buffer_unordered(HASHES_IN_FLIGHT).try_collect::<Vec<_>>());
         Counters::add(&counters.hashing_us, u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX));
-        for ((at, attribute, value), hashed) in hashed.map_err(|error| Stopped(error.to_string()))? {
+        for ((at, attribute, value), hashed) in hashed? {
             batch[at].add.attributes[attribute].values[value] = hashed;
         }
         let parts = &self.job.shared.parts;
@@ -182,6 +182,10 @@ impl Gatherer<'_> {
 }
 
 impl Job {
+    fn require_client(&self) -> Result<(), Stopped> {
+        if self.replies.is_closed() { Err(Stopped("the client disconnected".to_owned())) } else { Ok(()) }
+    }
+
     /// Reports an invalid entry to the client. Returns an error if the load must stop.
     fn fault(&self, fault: Fault) -> Result<(), Stopped> {
         let problem = match fault {

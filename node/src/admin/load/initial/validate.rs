@@ -264,6 +264,8 @@ fn hash<'r>(work: &Work, mut parsed: Lines<'r>) -> Result<Lines<'r>, Fault> {
     for at in std::mem::take(&mut parsed.clear) {
         let value = &mut parsed.lines[at].value;
         let Some(clear) = password::clear_of(value) else { continue };
+        // A batch of hashes takes seconds, and the load blocks all writes until it has ended.
+        work.check().map_err(|Halt::Stopped(why)| Fault::Stop(why))?;
         let started = std::time::Instant::now();
         let hashing = work.job.shared.parts.passwords.hash(work.job.options.scheme, clear.to_vec());
         let hashed = work.runtime.block_on(hashing);
