@@ -47,6 +47,9 @@ pub const VALUES_PER_REQUEST: usize = 400_000;
 pub const CONNECTIONS: usize = 65_536;
 /// At most this many connections may hold large buffers. The others are lean: see `ldap::slots`.
 pub const CONNECTIONS_BUDGETED: usize = 4096;
+/// New connections that the kernel holds for the node, unless `net.core.somaxconn` is lower. All
+/// clients of a failed node come at once, and one that finds no room retries a second later.
+pub const LISTEN_BACKLOG: i32 = 65_535;
 /// The read buffer of a connection until a read fills it, and again after a pause. Most requests
 /// fit, and the buffers of many connections share a page of memory.
 pub const SHORT_BUFFER_BYTES: usize = 256;
@@ -84,7 +87,8 @@ pub const REACTOR_ACTIVITY_TICK: Duration = Duration::from_secs(1);
 pub const EVICTABLE_AFTER: Duration = Duration::from_secs(1);
 /// Like [`EVICTABLE_AFTER`], for a bound connection. Its client is expected to reconnect.
 pub const EVICTABLE_AFTER_BOUND: Duration = Duration::from_secs(10);
-/// The interval between evictions while a new client waits at the connection limit.
+/// How long a new client waits at the connection limit before it evicts a bound connection. A
+/// flood thus displaces only a few, until its own connections become evictable.
 pub const EVICTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The idle timeout of a bound connection. Pooled connections can be idle for hours.
 pub const IDLE_BOUND: Duration = Duration::from_secs(4 * 3600);

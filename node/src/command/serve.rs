@@ -12,6 +12,7 @@ use super::support::print_error;
 use crate::config;
 use crate::config::file::{RawConfig, RawSize};
 use crate::host::client_threads::ClientThreads;
+use crate::host::descriptors;
 use crate::host::relay::Relay;
 use crate::observe::logging;
 use crate::run;
@@ -102,6 +103,7 @@ impl ServeArgs {
 
 /// Runs a node until it is told to stop.
 pub fn main(args: ServeArgs) -> u8 {
+    descriptors::preallocate(descriptors::raise());
     let (cluster, clients) = match (Relay::start(), ClientThreads::start()) {
         (Ok(cluster), Ok(clients)) => (cluster, clients),
         (Err(error), _) | (_, Err(error)) => {

@@ -27,6 +27,14 @@ pub fn raise() -> u64 {
     limit.current.unwrap_or(u64::MAX)
 }
 
+/// Makes the kernel allocate its table for these `descriptors`, at 8 bytes each. Call it before
+/// the first thread starts. Later, each doubling of the table would stall accepts for a while.
+pub fn preallocate(descriptors: u64) {
+    let highest = descriptors.min(limits::CONNECTIONS as u64) as i32 - 1;
+    // After a failure, the table still grows on demand.
+    let _ = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), highest);
+}
+
 /// Returns how many LDAP connections the node can accept without using its reserve.
 pub fn connections(descriptors: u64, reactors: usize) -> usize {
     let reserve = RESERVE + PER_REACTOR * reactors.saturating_sub(REACTORS_IN_RESERVE) as u64;

@@ -5,8 +5,8 @@
 //! * Files: `disk` measures space, `lock` locks the data directory, `work_folder` holds temporary
 //!   files, `descriptors` raises the limit on open files, and `secrets` checks who can read keys.
 //! * Processor: `client_threads` serves connections, `relay` runs consensus, `background` runs
-//!   low-priority threads, `runtime` configures the runtimes, `prefetch` fills the caches, and
-//!   `process` reports usage.
+//!   low-priority threads, `runtime` configures the runtimes, `prefetch` fills the caches, `queue`
+//!   orders costly work, and `process` reports usage.
 //! * The log: `repeats` limits the rate of a line.
 
 pub mod background;
@@ -18,6 +18,7 @@ pub mod memory;
 pub mod memory_limit;
 pub mod prefetch;
 pub mod process;
+pub mod queue;
 pub mod relay;
 pub mod repeats;
 pub mod runtime;

@@ -19,6 +19,7 @@ use super::op;
 use super::op::update::Update;
 use super::respond::{self, Answer};
 use crate::limits;
+use crate::net::transport::Transport;
 use crate::observe::activity;
 use crate::observe::activity::operations::Operation;
 
@@ -38,8 +39,8 @@ pub enum Step {
     Disconnect,
 }
 
-/// Serves one complete message.
-pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
+/// Serves one complete message. A login may be skipped if `stream` closes while it waits.
+pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Transport>) -> Step {
     let mut decoded = RequestMessage::decode(bytes, &Limits::DEFAULT);
     if let Some(id) = long_search(connection, &decoded, bytes.len()) {
         decoded = match Box::pin(admit_long_search(connection, bytes)).await {
@@ -108,7 +109,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8]) -> Step {
             Ok(search) => return Step::Search(search),
             Err(answer) => (ResponseTag::SearchDone, answer),
         },
-        Request::Bind(request) => (ResponseTag::Bind, op::bind::bind(connection, request, &controls).await),
+        Request::Bind(request) => (ResponseTag::Bind, op::bind::bind(connection, request, &controls, stream).await),
         Request::Unbind => return Step::Unbind,
         // Requests are served in order, so the target operation has already ended.
         Request::Abandon(_) => return Step::Answered,

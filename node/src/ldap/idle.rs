@@ -66,6 +66,13 @@ impl IdleConnections {
             evicted.notify_one();
         }
     }
+
+    /// Works like [`Self::evict`], but spares bound connections.
+    pub fn evict_anonymous(&self) {
+        if let Some(first) = self.0.lock().connections.first_entry().filter(|first| matches!(first.key(), (false, _))) {
+            first.remove().notify_one();
+        }
+    }
 }
 
 #[cfg(test)]
@@ -94,7 +101,8 @@ mod tests {
         idle.evict();
         assert_eq!(first.await.unwrap(), None);
         assert!(!second.is_finished());
-        idle.evict();
+        idle.evict_anonymous();
+        idle.evict_anonymous();
         assert_eq!(second.await.unwrap(), None);
         assert!(!bound.is_finished());
         idle.evict();

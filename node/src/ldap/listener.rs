@@ -1,5 +1,6 @@
 //! Accepts connections up to the connection limit, and runs a session for each.
 
+use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
@@ -69,11 +70,17 @@ impl Socket {
 /// Opens a listener.
 pub async fn listen(listener: &LdapListener) -> Result<Listening, ListenError> {
     let socket = match &listener.endpoint {
-        Endpoint::Ldap(address) | Endpoint::Ldaps(address) => TcpListener::bind(address).await.map(Socket::Tcp),
+        Endpoint::Ldap(address) | Endpoint::Ldaps(address) => listen_on(*address).await.map(Socket::Tcp),
         Endpoint::Ldapi(path) => listen_locally(path).await.map(Socket::Unix),
     };
     let socket = socket.map_err(|source| ListenError::new(listener, source))?;
     Ok(Listening { listener: Arc::new(listener.clone()), socket })
+}
+
+async fn listen_on(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = TcpListener::bind(address).await?;
+    rustix::net::listen(&socket, limits::LISTEN_BACKLOG)?;
+    Ok(socket)
 }
 
 /// Listens on a Unix socket, and first removes a stale one that a dead process has left.

@@ -52,6 +52,10 @@ impl Slots {
 
     /// Waits for a free slot, and evicts idle connections to get one.
     pub async fn take(self: &Arc<Self>, idle: &IdleConnections) -> Slot {
+        if self.budgeted.available_permits() + self.lean.available_permits() == 0 {
+            self.report_full();
+            idle.evict_anonymous();
+        }
         let mut free = std::pin::pin!(async {
             let (permit, is_lean) = tokio::select! {
                 biased;
@@ -67,15 +71,18 @@ impl Slots {
                 }
                 return slot;
             }
-            static FULL: Repeats = Repeats::none();
-            if FULL.due().is_some() {
-                tracing::warn!(
-                    "all {} LDAP connections are in use, so idle ones are closed; more memory and open files allow up to {}, and more nodes share the clients",
-                    self.capacity.budgeted + self.capacity.lean,
-                    limits::CONNECTIONS
-                );
-            }
             idle.evict();
+        }
+    }
+
+    fn report_full(&self) {
+        static FULL: Repeats = Repeats::none();
+        if FULL.due().is_some() {
+            tracing::warn!(
+                "all {} LDAP connections are in use, so idle ones are closed; more memory and open files allow up to {}, and more nodes share the clients",
+                self.capacity.budgeted + self.capacity.lean,
+                limits::CONNECTIONS
+            );
         }
     }
 

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::server::TlsStream;
@@ -31,12 +31,11 @@ impl Transport {
 
     /// Returns whether the client has closed its side, even if unread input remains.
     pub fn is_closed(&self) -> bool {
-        let ready = match self {
-            Transport::Tcp(stream) => stream.ready(Interest::READABLE).now_or_never(),
-            Transport::Unix(stream) => stream.ready(Interest::READABLE).now_or_never(),
-            Transport::Tls(stream) => stream.get_ref().0.ready(Interest::READABLE).now_or_never(),
-        };
-        ready.is_some_and(|ready| ready.map_or(true, |ready| ready.is_read_closed()))
+        match self {
+            Transport::Tcp(stream) => is_closed(stream.ready(Interest::READABLE)),
+            Transport::Unix(stream) => is_closed(stream.ready(Interest::READABLE)),
+            Transport::Tls(stream) => is_closed(stream.get_ref().0.ready(Interest::READABLE)),
+        }
     }
 
     /// Makes the calling runtime watch the socket instead of its present one. After a failure,
@@ -61,6 +60,11 @@ impl Transport {
             Transport::Tcp(_) | Transport::Unix(_) => None,
         }
     }
+}
+
+/// Returns whether a socket's `readiness` for reading shows that its peer has closed it.
+pub fn is_closed(readiness: impl Future<Output = io::Result<Ready>>) -> bool {
+    readiness.now_or_never().is_some_and(|ready| ready.map_or(true, Ready::is_read_closed))
 }
 
 macro_rules! either {

@@ -12,12 +12,13 @@ use bindery_directory::Directory;
 use bindery_model::password::{self, Scheme, ScramSecret, Verdict, Workspace};
 use bindery_raft::Randomness;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 
 use super::flood::{Attempt, Flood, Turn};
 use super::log_limit::LogLimit;
 use super::throttle::{Throttle, Throttled, source_of};
 use super::workspaces::Workspaces;
+use crate::host::queue::{Queue, Taken};
 
 /// Bounded password hashing and verification. Cheap to clone.
 #[derive(Clone)]
@@ -37,11 +38,11 @@ pub struct Lender {
 
 struct Pool {
     lender: Option<Lender>,
-    slots: Arc<Semaphore>,
+    queue: Queue,
     slots_max: u32,
     workspaces: Arc<Workspaces>,
     /// Limits how many requests from one address may queue for slots. A host that guesses
-    /// passwords thus delays other hosts by only one round of hashes.
+    /// passwords thus delays other hosts by only one round of hashes, or a few under overload.
     buckets: Vec<Arc<Semaphore>>,
     randomness: Arc<dyn Randomness>,
     throttle: Throttle,
@@ -55,8 +56,7 @@ struct Pool {
 
 /// What a hash holds while it runs.
 struct Permits {
-    _bucket: Option<OwnedSemaphorePermit>,
-    slots: OwnedSemaphorePermit,
+    taken: Taken,
     workspaces: Arc<Workspaces>,
     /// The memory to borrow, and from where.
     loan: Option<(usize, Directory)>,
@@ -74,6 +74,8 @@ pub enum LoginError {
     Stopped(#[from] PasswordsStopped),
     #[error(transparent)]
     Throttled(#[from] Throttled),
+    #[error("the connection was closed while the login waited for others")]
+    Left,
 }
 
 /// The number of buckets that client addresses are hashed into.
@@ -94,7 +96,7 @@ impl Passwords {
         randomness.fill(&mut seed);
         let pool = Pool {
             lender,
-            slots: Arc::new(Semaphore::new(slots)),
+            queue: Queue::new(slots),
             slots_max: u32::try_from(slots).expect("at most 2^16"),
             workspaces: Arc::default(),
             buckets: (0..BUCKETS).map(|_| Arc::new(Semaphore::new(slots))).collect(),
@@ -125,6 +127,7 @@ impl Passwords {
 
     /// Works like [`Passwords::verify`] for a client that may be guessing. Unless the account
     /// `is_open`, every password is wrong. `throttles` tells whether the slow lane is turned on.
+    /// A client that `has_left` is skipped only before its hash, so no failure goes uncounted.
     pub async fn verify_login(
         &self,
         attempt: Attempt,
@@ -132,6 +135,7 @@ impl Passwords {
         clear: &[u8],
         is_open: bool,
         throttles: &(impl Fn() -> bool + Sync),
+        has_left: &(impl Fn() -> bool + Sync),
     ) -> Result<bool, LoginError> {
         let is_suspect = || self.pool.flood.suspects(&attempt) && throttles();
         if !is_suspect() {
@@ -142,7 +146,9 @@ impl Passwords {
                 }
                 return Ok(is_right);
             }
-            let permits = self.pool.reserve(Some(attempt.source), slots_for(stored).max(1)).await?;
+            let check = || if has_left() { Err(LoginError::Left) } else { Ok(()) };
+            let permits =
+                Box::pin(self.pool.reserve_while(Some(attempt.source), slots_for(stored).max(1), check)).await?;
             // A flood fills the queue before its first password has failed.
             if !is_suspect() {
                 let (pool, stored, clear) = (self.pool.clone(), stored.to_vec(), clear.to_vec());
@@ -252,17 +258,23 @@ impl Passwords {
 
 impl Pool {
     async fn reserve(&self, source: Option<u64>, slots: u32) -> Result<Permits, PasswordsStopped> {
-        let bucket = match source.map(|source| self.buckets[self.flood.scatter(source) % BUCKETS].clone()) {
-            Some(bucket) => Some(bucket.acquire_owned().await.map_err(|_| PasswordsStopped)?),
-            None => None,
-        };
+        self.reserve_while(source, slots, || Ok(())).await
+    }
+
+    /// See [`Queue::take`] for `check`.
+    async fn reserve_while<E>(
+        &self,
+        source: Option<u64>,
+        slots: u32,
+        check: impl Fn() -> Result<(), E>,
+    ) -> Result<Permits, E> {
+        let bucket = source.map(|source| self.buckets[self.flood.scatter(source) % BUCKETS].clone());
         let beyond_bytes = u64::from(slots.saturating_sub(1)) * u64::from(Scheme::Argon2id.cost_kib()) * 1024;
         let can_lend = |lender: &&Lender| (1..=lender.bytes_max / u64::from(self.slots_max)).contains(&beyond_bytes);
         let loan =
             self.lender.as_ref().filter(can_lend).map(|lender| (beyond_bytes as usize, lender.directory.clone()));
-        let slots = self.slots.clone().acquire_many_owned(if loan.is_some() { 1 } else { slots.min(self.slots_max) });
-        let slots = slots.await.map_err(|_| PasswordsStopped)?;
-        Ok(Permits { _bucket: bucket, slots, workspaces: self.workspaces.clone(), loan })
+        let taken = self.queue.take(if loan.is_some() { 1 } else { slots.min(self.slots_max) }, bucket, check).await?;
+        Ok(Permits { taken, workspaces: self.workspaces.clone(), loan })
     }
 
     /// See [`Flood::rest`] for `took` and `blocked`.
@@ -297,7 +309,7 @@ async fn run<T: Send + 'static>(
     let work = move || {
         let permits = permits;
         let _loan = permits.loan.as_ref().and_then(|(bytes, directory)| directory.view().store().lend(*bytes));
-        let mut workspace = permits.workspaces.take(permits.slots.num_permits());
+        let mut workspace = permits.workspaces.take(permits.taken.slots.num_permits());
         let result = work(&mut workspace);
         permits.workspaces.keep(workspace);
         result
@@ -339,7 +351,7 @@ mod tests {
         let pool = Passwords::new(1, None, Arc::new(bindery_raft::SystemRandomness)).pool;
         let (finish, finished) = std::sync::mpsc::channel::<()>();
         assert!(run(pool.reserve(None, 1).await.unwrap(), move |_| finished.recv()).now_or_never().is_none());
-        assert_eq!(pool.slots.available_permits(), 0);
+        assert!(pool.reserve(None, 1).now_or_never().is_none());
         drop(finish);
         assert!(pool.reserve(None, 1).await.is_ok());
     }

@@ -3,6 +3,7 @@
 mod authority;
 mod clients;
 mod costs;
+mod crowds;
 mod hung_disk;
 mod loads;
 mod password_flood;

@@ -11,13 +11,19 @@ use super::{proxied, sasl};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
+use crate::net::transport::Transport;
 
 /// LDAPv3 (RFC 4511 4.2).
 const VERSION: u8 = 3;
 
 /// Authenticates the connection, which `dispatch` has already reset to anonymous (RFC 4513 4).
-pub async fn bind(connection: &mut Connection, request: &BindRequest<'_>, controls: &RequestControls) -> Answer {
-    match authenticate(connection, request, controls).await {
+pub async fn bind(
+    connection: &mut Connection,
+    request: &BindRequest<'_>,
+    controls: &RequestControls,
+    stream: Option<&Transport>,
+) -> Answer {
+    match authenticate(connection, request, controls, stream).await {
         Ok(answer) if controls.rare().wants_authz_id && answer.code() == ResultCode::SUCCESS => {
             answer.with_control(control::AUTHZ_ID_RESPONSE, proxied::authz_id(connection))
         }
@@ -33,6 +39,7 @@ async fn authenticate(
     connection: &mut Connection,
     request: &BindRequest<'_>,
     controls: &RequestControls,
+    stream: Option<&Transport>,
 ) -> Result<Answer, Answer> {
     // Any bind ends a SASL exchange that it does not continue (RFC 4511 4.2.1).
     let (begun, scram) = (connection.mechanism.take(), connection.scram.take());
@@ -43,7 +50,7 @@ async fn authenticate(
         Authentication::Simple(password) => password,
         Authentication::Sasl { mechanism, credentials } => {
             let scram = scram.filter(|_| begun == Mechanism::find(mechanism));
-            return Box::pin(sasl::bind(connection, (mechanism, credentials), scram, controls)).await;
+            return Box::pin(sasl::bind(connection, (mechanism, credentials), scram, controls, stream)).await;
         }
         Authentication::Unknown { .. } => {
             return Err(Answer::auth_method_not_supported("this method is not supported; use a simple bind"));
@@ -56,5 +63,5 @@ async fn authenticate(
         (false, false) => {}
     }
     connection.link.check_password(connection.server.insecure)?;
-    login::log_in(connection, dn_str(request.name)?, Proof::Password(password), controls).await
+    login::log_in(connection, dn_str(request.name)?, Proof::Password(password, stream), controls).await
 }

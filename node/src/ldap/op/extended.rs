@@ -100,9 +100,14 @@ async fn password_modify(
     }
     if let Some(old) = request.old_password {
         password::check_length(old)?;
-        let verdict =
-            login::try_password(connection, &name, account.as_ref(), Proof::Password(old), PasswordEvent::Confirmed)
-                .await?;
+        let verdict = login::try_password(
+            connection,
+            &name,
+            account.as_ref(),
+            Proof::Password(old, None),
+            PasswordEvent::Confirmed,
+        )
+        .await?;
         if !verdict.admitted {
             return Err(Answer::wrong_old_password());
         }

@@ -12,6 +12,7 @@ use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
 use crate::ldap::server::Server;
 use crate::limits;
+use crate::net::transport::Transport;
 use crate::password::throttle::{Account, source_of};
 use crate::password::{Attempt, LastLogin};
 
@@ -41,7 +42,8 @@ impl Decoy {
 /// What a client has presented.
 #[derive(Clone, Copy)]
 pub(super) enum Proof<'a> {
-    Password(&'a [u8]),
+    /// If the stream closes while the password waits for its hash, the login may be skipped.
+    Password(&'a [u8], Option<&'a Transport>),
     /// It has shown that it knows the password behind this stored value, or has failed to.
     Knows(Option<&'a [u8]>),
     /// No stored value suits its mechanism. Its password may be right, so it must lock nobody out.
@@ -55,7 +57,7 @@ pub(super) async fn log_in(
     proof: Proof<'_>,
     controls: &RequestControls,
 ) -> Result<Answer, Answer> {
-    if matches!(proof, Proof::Password(password) if password.len() > limits::PASSWORD_BYTES) {
+    if matches!(proof, Proof::Password(password, _) if password.len() > limits::PASSWORD_BYTES) {
         return Err(Answer::invalid_credentials());
     }
     let (target, rehashes) = {
@@ -66,7 +68,8 @@ pub(super) async fn log_in(
         )
     };
     let verdict = try_password(connection, name, target.as_ref(), proof, PasswordEvent::Login).await?;
-    if let (Some(target), Proof::Password(password)) = (target.as_ref().filter(|_| rehashes && verdict.admitted), proof)
+    if let (Some(target), Proof::Password(password, _)) =
+        (target.as_ref().filter(|_| rehashes && verdict.admitted), proof)
     {
         rehash::start(connection, target, password);
     }
@@ -92,7 +95,7 @@ async fn decide_elsewhere(server: &Server, stored: &[Vec<u8>], proof: Proof<'_>)
     let clear = match proof {
         Proof::Knows(value) => return Some(stored.iter().any(|own| Some(&own[..]) == value)),
         Proof::Unverifiable => return Some(false),
-        Proof::Password(clear) => clear,
+        Proof::Password(clear, _) => clear,
     };
     let mut is_right = server.passwords.verify(stored, clear).await.ok();
     for (name, remote) in
@@ -140,8 +143,9 @@ pub(super) async fn try_password(
     let is_remote =
         || server.pass_through.is_some() && stored.iter().any(|value| password::remote_name(value).is_some());
     let is_right = match proof {
-        Proof::Password(clear) if !is_open || !is_remote() => {
-            server.passwords.verify_login(attempt, stored, clear, is_open, &throttles).await?
+        Proof::Password(clear, stream) if !is_open || !is_remote() => {
+            let has_left = || stream.is_some_and(Transport::is_closed);
+            server.passwords.verify_login(attempt, stored, clear, is_open, &throttles, &has_left).await?
         }
         _ => {
             let decide = async { Some(is_open && decide_elsewhere(server, stored, proof).await?) };

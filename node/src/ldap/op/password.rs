@@ -301,7 +301,7 @@ async fn stored_old(
     clear: &[u8],
 ) -> Result<Vec<Vec<u8>>, Answer> {
     if connection.identity != Identity::Admin
-        && !try_password(connection, name, Some(target), Proof::Password(clear), PasswordEvent::Confirmed)
+        && !try_password(connection, name, Some(target), Proof::Password(clear, None), PasswordEvent::Confirmed)
             .await?
             .admitted
     {

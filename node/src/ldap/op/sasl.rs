@@ -13,6 +13,7 @@ use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
 use crate::ldap::scram::{Binding, ClientFirst};
 use crate::limits;
+use crate::net::transport::Transport;
 
 /// The minimum of RFC 7677. More would not protect a password that is stored in clear text, and
 /// anybody can make the node compute them.
@@ -47,6 +48,7 @@ pub(super) async fn bind(
     (name, credentials): (&[u8], Option<&[u8]>),
     scram: Option<Box<ScramLogin>>,
     controls: &RequestControls,
+    stream: Option<&Transport>,
 ) -> Result<Answer, Answer> {
     let view = connection.view(controls).await?;
     let mechanism = Mechanism::find(name).ok_or_else(|| {
@@ -77,7 +79,7 @@ pub(super) async fn bind(
             let dn = account_name(&view, text(user)?, mechanism)?;
             // A wrong password may wait for a long time.
             drop(view);
-            (log_in(connection, &dn, Proof::Password(password), controls).await?, text(authz_id)?.to_owned())
+            (log_in(connection, &dn, Proof::Password(password, stream), controls).await?, text(authz_id)?.to_owned())
         }
         (_, None) => return challenge(connection, &view, mechanism, message).await,
         (_, Some(login)) => {

@@ -262,7 +262,9 @@ impl Session {
             if !self.followers.is_empty() {
                 self.interrupt_followers(message);
             }
-            let step = dispatch::serve(&mut self.connection, message).await;
+            // Requests that were sent with a bind rely on it, even if nobody reads the answers.
+            let stream = (end == buffer.len()).then_some(&self.stream);
+            let step = dispatch::serve(&mut self.connection, message, stream).await;
             self.start = end;
             self.input = buffer;
             let permit = if length > self.buffers.free_bytes { self.forget_large_request() } else { None };
