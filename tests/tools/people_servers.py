@@ -34,6 +34,11 @@ def bench_outcomes(output: str) -> list[dict[str, Any]]:
     return outcomes
 
 
+def cpu_s(pid: int) -> float:
+    """Reads the clock that clock_getcpuclockid(3) names. /proc counts only whole ticks."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
 class People:
     """The data in `folder`. All servers end with `stack`."""
 
@@ -41,6 +46,7 @@ class People:
         self.stack, self.folder = stack, folder
         self.ldif, self.indexes, self.password = folder / "people", folder / "indexes", folder / "password"
         self.slapd_lines: list[str] = []
+        self.node_settings = ""
         self.password.touch(0o600)
         self.password.write_text(PASSWORD)
         for path, argument in [(self.ldif, str(count)), (self.indexes, "--indices")]:
@@ -115,7 +121,7 @@ class People:
         data, config = self.data(port), self.folder / f"{port}.toml"
         config.write_text(
             f'data = "{data}"\nmemory = "{memory}"\nldap.listen = ["ldap://127.0.0.1:{port}"]\n'
-            f'grpc.listen = "127.0.0.1:{grpc}"\n[bootstrap]\nsuffix = "{SUFFIX}"\n'
+            f'grpc.listen = "127.0.0.1:{grpc}"\n{self.node_settings}[bootstrap]\nsuffix = "{SUFFIX}"\n'
             f'admin_dn = "{ADMIN}"\nadmin_password_file = "{self.password}"\n'
         )
         process = self.serve(port, program, "serve", "--config", config)
