@@ -87,7 +87,10 @@ pub const REACTOR_ACTIVITY_TICK: Duration = Duration::from_secs(1);
 pub const EVICTABLE_AFTER: Duration = Duration::from_secs(1);
 /// Like [`EVICTABLE_AFTER`], for a bound connection. Its client is expected to reconnect.
 pub const EVICTABLE_AFTER_BOUND: Duration = Duration::from_secs(10);
-/// How long a new client waits at the connection limit before it evicts a bound connection. A
+/// An anonymous connection that has been idle for this long is evicted as soon as its slot is
+/// needed. Even a slow client binds sooner.
+pub const DORMANT_AFTER: Duration = Duration::from_secs(5);
+/// How long a new client waits at the connection limit before it evicts any other connection. A
 /// flood thus displaces only a few, until its own connections become evictable.
 pub const EVICTION_INTERVAL: Duration = Duration::from_millis(20);
 /// The idle timeout of a bound connection. Pooled connections can be idle for hours.

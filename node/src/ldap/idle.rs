@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::limits;
 
 #[derive(Default)]
 struct Queue {
     /// Keyed by `(is_bound, sequence number)`, which is the eviction order.
-    connections: BTreeMap<(bool, u64), Arc<Notify>>,
+    connections: BTreeMap<(bool, u64), (Instant, Arc<Notify>)>,
     next: u64,
 }
 
@@ -56,21 +56,24 @@ impl IdleConnections {
         let mut queue = self.0.lock();
         let number = (is_bound, queue.next);
         queue.next += 1;
-        queue.connections.insert(number, evicted.clone());
+        queue.connections.insert(number, (Instant::now(), evicted.clone()));
         IdleGuard { queue: self, number, evicted }
     }
 
     /// Evicts the first connection in the queue, if there is one.
     pub fn evict(&self) {
-        if let Some((_, evicted)) = self.0.lock().connections.pop_first() {
+        if let Some((_, (_, evicted))) = self.0.lock().connections.pop_first() {
             evicted.notify_one();
         }
     }
 
-    /// Works like [`Self::evict`], but spares bound connections.
-    pub fn evict_anonymous(&self) {
-        if let Some(first) = self.0.lock().connections.first_entry().filter(|first| matches!(first.key(), (false, _))) {
-            first.remove().notify_one();
+    /// Works like [`Self::evict`], but spares bound connections and those that may soon bind.
+    pub fn evict_dormant(&self) {
+        if let Some(first) = self.0.lock().connections.first_entry()
+            && let ((false, _), (since, _)) = (first.key(), first.get())
+            && limits::EVICTABLE_AFTER + since.elapsed() >= limits::DORMANT_AFTER
+        {
+            first.remove().1.notify_one();
         }
     }
 }
@@ -97,12 +100,15 @@ mod tests {
         // No connection has been idle for long enough yet.
         idle.evict();
         assert_eq!(talks.await.unwrap(), Some(()));
+        tokio::time::sleep(limits::DORMANT_AFTER / 2).await;
+        idle.evict_dormant();
+        assert_eq!(idle.0.lock().connections.len(), 2);
         tokio::time::sleep(limits::EVICTABLE_AFTER_BOUND * 2).await;
         idle.evict();
         assert_eq!(first.await.unwrap(), None);
         assert!(!second.is_finished());
-        idle.evict_anonymous();
-        idle.evict_anonymous();
+        idle.evict_dormant();
+        idle.evict_dormant();
         assert_eq!(second.await.unwrap(), None);
         assert!(!bound.is_finished());
         idle.evict();

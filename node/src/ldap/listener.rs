@@ -8,6 +8,7 @@ use std::sync::Arc;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::watch;
 
+use super::handshake;
 use super::link::Link;
 use super::proxy;
 use super::server::Server;
@@ -120,10 +121,7 @@ async fn accept_loop(clients: Spawner, server: Arc<Server>, listening: Listening
         clients.spawn_connection(async move {
             static FAILURES: Repeats = Repeats::none();
             let peer = transport.peer();
-            let beginning = begin(&server, &listener, transport);
-            let evicted = || Err(std::io::Error::other("evicted a stalled connection to admit another client"));
-            let session = match server.idle.wait(false, limits::IDLE_ANONYMOUS, beginning).await.unwrap_or_else(evicted)
-            {
+            let session = match begin(&server, &listener, transport).await {
                 Ok((transport, link)) => Session::new(server, transport, link, slot.is_lean),
                 Err(error) => {
                     if let Some(times) = FAILURES.due() {
@@ -161,8 +159,7 @@ async fn begin(
         rustix::net::sockopt::set_tcp_keepidle(&stream, limits::KEEPALIVE_IDLE)?;
     }
     if peer.is_some_and(|peer| listener.proxies.iter().any(|subnet| subnet.contains(peer.ip()))) {
-        let header = tokio::time::timeout(limits::HANDSHAKE, proxy::read(&mut stream)).await;
-        let client = header.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))?;
+        let client = handshake::from_client(&server.idle, "the PROXY header", proxy::read(&mut stream)).await?;
         tracing::debug!(?client, balancer = ?peer, "proxied connection");
         // Even if the balancer is local, the client may have reached it over the network.
         link.local = false;
@@ -173,7 +170,8 @@ async fn begin(
     }
     let tls = server.tls.as_ref().expect("the configuration refuses ldaps:// without a certificate");
     // The handshake needs far more memory than an open connection.
-    let (stream, channel) = Box::pin(tls.accept(stream)).await?;
+    let (stream, channel) =
+        Box::pin(handshake::in_turn(&server.handshakes, &server.idle, stream, |stream| tls.accept(stream))).await?;
     link.tls = Some(Box::new(channel));
     Ok((Transport::Tls(Box::new(stream)), link))
 }

@@ -3,6 +3,7 @@
 //! A request passes through these modules in order:
 //!
 //! * `listener` accepts the connection, and `proxy` reads a load balancer's header.
+//! * `handshake` gives it a turn to set up TLS.
 //! * `session` reads whole messages from the socket and writes the responses.
 //! * `dispatch` decodes a message, and checks it with `link` and `controls`.
 //! * `op` runs the operation. It uses `convert` for filters and `accounts` for password policies.
@@ -19,6 +20,7 @@ mod connection;
 mod controls;
 mod convert;
 mod dispatch;
+mod handshake;
 mod held;
 mod idle;
 mod lane;

@@ -14,6 +14,7 @@ use super::long_search::LongSearches;
 use super::pass_through::PassThrough;
 use super::slots::{Capacity, Slots};
 use super::unsent::Unsent;
+use crate::host::queue::Queue;
 use crate::observe::activity::Activity;
 use crate::password::Passwords;
 use crate::replica::read::Reads;
@@ -59,6 +60,8 @@ pub struct Server {
     pub(super) long_searches: LongSearches,
     pub(super) pass_through: Option<PassThrough>,
     pub(super) tls: Option<Arc<LdapTls>>,
+    /// One turn per core.
+    pub(super) handshakes: Queue,
     pub(super) insecure: bool,
     pub(super) idle: IdleConnections,
     pub(super) slots: Arc<Slots>,
@@ -67,6 +70,7 @@ pub struct Server {
 impl Server {
     pub fn new(parts: ServerParts) -> Server {
         let ServerParts { reads, writes, passwords, activity, connections, tls, insecure, clock, .. } = parts;
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Server {
             accounts: Accounts::new(reads.clone(), writes.clone(), clock),
             slots: Slots::new(connections, reads.clone()),
@@ -74,7 +78,8 @@ impl Server {
             writes,
             passwords,
             activity,
-            lane: Lane::new(std::thread::available_parallelism().map_or(1, usize::from)),
+            lane: Lane::new(cores),
+            handshakes: Queue::new(cores),
             large: LargeMessages::new(parts.large_messages_bytes),
             unsent: Unsent::new(parts.unsent_bytes),
             idle: IdleConnections::default(),

@@ -54,7 +54,7 @@ impl Slots {
     pub async fn take(self: &Arc<Self>, idle: &IdleConnections) -> Slot {
         if self.budgeted.available_permits() + self.lean.available_permits() == 0 {
             self.report_full();
-            idle.evict_anonymous();
+            idle.evict_dormant();
         }
         let mut free = std::pin::pin!(async {
             let (permit, is_lean) = tokio::select! {

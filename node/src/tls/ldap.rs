@@ -4,8 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use bindery_ctl::tls::{Authorities, KeyPair, TlsError, expiry_unix_s, provider};
-use futures_util::future::poll_immediate;
-use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -17,10 +15,7 @@ use tokio_rustls::server::TlsStream;
 use super::channel::{self, Channel};
 use super::reload::Reloading;
 use crate::config::tls::LdapTlsFiles;
-use crate::host::queue::Queue;
 use crate::host::secrets;
-use crate::limits;
-use crate::net::transport;
 
 struct State {
     server: Arc<ServerConfig>,
@@ -28,54 +23,29 @@ struct State {
     certificate_hash: Arc<[u8]>,
 }
 
-pub struct LdapTls {
-    state: Reloading<State>,
-    /// One handshake per core computes at a time. The other threads stay free for requests.
-    handshakes: Queue,
-}
+pub struct LdapTls(Reloading<State>);
 
 impl LdapTls {
     pub fn open(files: LdapTlsFiles) -> Result<LdapTls, TlsError> {
         let paths = [&files.cert, &files.key].into_iter().chain(&files.client_ca).cloned().collect();
-        let handshakes = Queue::new(std::thread::available_parallelism().map_or(1, usize::from));
-        Ok(LdapTls { state: Reloading::open(paths, move || make(&files))?, handshakes })
+        Reloading::open(paths, move || make(&files)).map(LdapTls)
     }
 
     /// See [`Reloading::refresh`].
     pub fn refresh(&self) -> Result<bool, TlsError> {
-        self.state.refresh()
+        self.0.refresh()
     }
 
     pub fn expires_unix_s(&self) -> i64 {
-        self.state.current().expires_unix_s
+        self.0.current().expires_unix_s
     }
 
     /// Performs the server's side of the handshake with the current certificate.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Channel)> {
-        let state = self.state.current();
-        let acceptor = TlsAcceptor::from(state.server.clone());
-        let handshake = tokio::time::timeout(limits::HANDSHAKE, self.shake_hands(acceptor, stream)).await;
-        let stream =
-            handshake.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))??;
+        let state = self.0.current();
+        let stream = TlsAcceptor::from(state.server.clone()).accept(stream).await?;
         let channel = Channel::new(stream.get_ref().1, state.certificate_hash.clone());
         Ok((stream, channel))
-    }
-
-    async fn shake_hands(&self, acceptor: TlsAcceptor, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        stream.readable().await?;
-        let check = || match transport::is_closed(stream.ready(Interest::READABLE)) {
-            true => Err(io::Error::other("the client gave up while its TLS handshake waited for others")),
-            false => Ok(()),
-        };
-        let slot = self.handshakes.take(1, None, check).await?;
-        // The first poll answers the client's hello, which is nearly all of the work. No slot may
-        // wait for a client.
-        let mut handshake = acceptor.accept(stream);
-        if let Some(ended) = poll_immediate(&mut handshake).await {
-            return ended;
-        }
-        drop(slot);
-        handshake.await
     }
 }
 

@@ -42,10 +42,12 @@ fn the_kernel_holds_a_crowd_until_the_node_accepts_it() {
 #[test]
 fn a_crowd_replaces_idle_anonymous_connections_without_pauses() {
     const EVICTION_INTERVAL: Duration = Duration::from_millis(20);
+    const DORMANT_AFTER: Duration = Duration::from_secs(5);
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];
     let (mut bound, _idle) = (login(node, "u0"), connect(node, LIMIT));
     eventually(node, |node| node.output().contains("LDAP connections are in use"));
+    std::thread::sleep(DORMANT_AFTER);
     let began = Instant::now();
     log_in_all(&mut connect(node, CROWD));
     assert!(began.elapsed() < EVICTION_INTERVAL * CROWD as u32, "{:?}", began.elapsed());

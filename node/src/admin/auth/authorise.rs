@@ -56,8 +56,9 @@ impl Logins {
                 "too many logins at once; try again, use an administrator's certificate, or --data on the node itself";
             return Err(Status::resource_exhausted(what));
         };
-        passwords.verify_login(attempt, stored, clear, is_admin, &|| true, &|| false).await.map_err(|error| match error
-        {
+        // The server drops the call of a client that has left.
+        let verified = passwords.verify_login(attempt, stored, clear, is_admin, &|| true, &|| false).await;
+        verified.map_err(|error| match error {
             LoginError::Stopped(_) | LoginError::Left => Status::unavailable(error.to_string()),
             LoginError::Throttled(_) => Status::resource_exhausted(error.to_string()),
         })

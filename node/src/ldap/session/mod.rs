@@ -21,6 +21,7 @@ use tokio::time::{Sleep, sleep};
 
 use super::connection::Connection;
 use super::dispatch::{self, Step};
+use super::handshake;
 use super::large::{LargePermit, RECEIVED_COPIES};
 use super::link::Link;
 use super::op::follow::Follower;
@@ -195,7 +196,8 @@ impl Session {
     async fn start_tls(self) -> Option<Session> {
         let Session { stream, mut connection, buffers, reactor, .. } = self;
         let (Transport::Tcp(stream), Some(tls)) = (stream, &connection.server.tls) else { return None };
-        match tls.accept(stream).await {
+        let Server { handshakes, idle, .. } = &*connection.server;
+        match handshake::in_turn(handshakes, idle, stream, |stream| tls.accept(stream)).await {
             Ok((stream, channel)) => {
                 connection.link.tls = Some(Box::new(channel));
                 // A login must not begin outside TLS and end inside.
