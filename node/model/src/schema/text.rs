@@ -119,7 +119,8 @@ fn strip_index(value: &str) -> &str {
 /// Returns the kind of definition that a `.schema` directive introduces.
 fn directive(word: &str) -> Option<PieceKind> {
     Some(match word.to_ascii_lowercase().as_str() {
-        "attributetype" | "attributetypes" => PieceKind::AttributeType,
+        // slapd accepts the typo, and its own dsee.schema has it.
+        "attributetype" | "attributetypes" | "attributeype" => PieceKind::AttributeType,
         "objectclass" | "objectclasses" => PieceKind::ObjectClass,
         "objectidentifier" => PieceKind::ObjectIdentifier,
         "ldapsyntax" | "ldapsyntaxes" => PieceKind::Syntax,

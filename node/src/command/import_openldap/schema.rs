@@ -15,7 +15,8 @@ const OPENLDAP_ARC: &str = "1.3.6.1.4.1.4203.";
 /// Returns the schema file keyword for a definition, or `None` for any other directive.
 pub fn keyword(directive: &Directive) -> Option<&'static str> {
     Some(match directive.key().as_str() {
-        "attributetype" | "attributetypes" => "attributetype",
+        // The typo is from slapd's dsee.schema.
+        "attributetype" | "attributetypes" | "attributeype" => "attributetype",
         "objectclass" | "objectclasses" => "objectclass",
         "objectidentifier" => "objectidentifier",
         "ldapsyntax" | "ldapsyntaxes" => "ldapsyntax",

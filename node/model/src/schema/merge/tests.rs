@@ -47,3 +47,10 @@ fn conflicts_and_cycles_change_nothing() {
     assert_eq!(merged.iter().filter(|one| matches!(one.verdict, Verdict::Refused(_))).count(), 3);
     assert_eq!(merge.changes(), "");
 }
+
+/// Older nodes must be able to apply the changes.
+#[test]
+fn the_typo_of_the_dsee_schema_is_corrected() {
+    let text = "attributeype ( 1.2.3 NAME 'own' SUP name )";
+    assert_eq!(changes(&[text], MergeMode::Add), "attributetype ( 1.2.3 NAME 'own' SUP name )\n");
+}
