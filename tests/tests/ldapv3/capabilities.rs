@@ -150,3 +150,26 @@ fn the_subschema_entry_describes_the_computed_attributes() {
         has(&syntaxes, &format!("( {} ", used.split([' ', '{']).next().unwrap()));
     }
 }
+
+#[test]
+fn the_root_dse_and_the_subschema_entry_can_be_compared() {
+    let cluster = loaded(single(), &people(1));
+    let mut client = Client::connect(cluster.nodes[0].ldap).unwrap();
+    for (dn, name, value, code) in [
+        ("", "objectClass", "TOP", 6),
+        ("", "objectClass", "person", 5),
+        ("", "supportedFeatures", feature::LANGUAGE_TAGS, 6),
+        ("", "cn", "x", 16),
+        ("", "unknown", "x", 17),
+        ("CN=subschema", "name", "subschema", 6),
+        ("cn=Subschema", "cn;lang-de", "subschema", 16),
+        ("cn=Subschema", "objectClasses", "2.5.6.6", 6),
+        ("cn=Subschema", "objectClasses", "1.2.3", 5),
+    ] {
+        assert_eq!(client.compare(dn, name, value).unwrap().code, code, "{dn}: {name}={value}");
+    }
+    set_rules(&cluster.nodes[0], "access to dn.base=\"\" by * none\naccess to dn.base=cn=Subschema by * none");
+    for dn in ["", "CN=subschema"] {
+        client.compare(dn, "objectClass", "top").unwrap().is(50);
+    }
+}

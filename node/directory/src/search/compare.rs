@@ -1,6 +1,7 @@
 //! Compare (RFC 4511 4.10).
 
 use super::lookup::no_rights;
+use super::root_dse::ServerAttributes;
 use crate::access::{Asker, Granted, Identity, Rights};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::state::view::ReadView;
@@ -10,6 +11,7 @@ use crate::tree::tables::{self, ID2ENTRY};
 use crate::tree::{out_of_line, stored};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::matching::{CertificateId, MatchingRule};
+use bindery_model::schema::{AttributeType, Schema};
 
 impl ReadView {
     /// Compares `value` with the values of `description` in the entry `name`.
@@ -37,17 +39,12 @@ impl ReadView {
             // Superclasses are implied (RFC 4512 3.3).
             return Ok(schema.expand_object_classes(entry.values_of(attribute.id)).contains(&class));
         }
-        let rule = attribute.equality.ok_or_else(|| {
-            let why = format!("attribute {} has no equality rule", attribute.name());
-            OpError::new(OpErrorKind::InappropriateMatching, why)
-        })?;
+        let rule = equality(attribute)?;
         let certificate =
             (rule == MatchingRule::CertificateExactMatch).then(|| CertificateId::parse(value, schema)).flatten();
         let wanted = match certificate {
             Some(_) => Vec::new(),
-            None => rule
-                .normalize_assertion(value, schema)
-                .map_err(|error| OpError::new(OpErrorKind::InvalidAttributeSyntax, error.to_string()))?,
+            None => key(rule, value, schema)?,
         };
         let mut scratch = Vec::new();
         let mut is_equal = |own: &[u8]| match &certificate {
@@ -94,9 +91,31 @@ impl ReadView {
                 };
             }
         }
-        let absent =
-            || OpError::new(OpErrorKind::NoSuchAttribute, format!("no attribute {} in {name}", attribute.name()));
-        if found { Ok(equal) } else { Err(absent()) }
+        if found { Ok(equal) } else { Err(absent(attribute, name)) }
+    }
+
+    /// Works like [`ReadView::compare`] for a `name` that [`ReadView::is_server_entry`].
+    ///
+    /// # Errors
+    /// Also fails if a rule denies access to the entry.
+    pub fn compare_server_entry(
+        &self,
+        name: &str,
+        description: &str,
+        value: &[u8],
+        server: &ServerAttributes,
+        identity: &Identity,
+    ) -> Result<bool, OpError> {
+        let (entry, schema) = (self.server_entry(name, server, identity)?, &*self.config.schema);
+        let description = parse_description(description, schema)?;
+        let attribute = attribute_type(&description, schema)?;
+        let rule = equality(attribute)?;
+        let (wanted, mut scratch) = (key(rule, value, schema)?, Vec::new());
+        let mut values = schema.subtypes(attribute.id).iter().flat_map(|id| entry.values_of(*id)).peekable();
+        if !description.options.is_empty() || values.peek().is_none() {
+            return Err(absent(attribute, if name.is_empty() { "\"\"" } else { name }));
+        }
+        Ok(values.any(|own| rule.has_key(own, &wanted, schema, &mut scratch)))
     }
 
     /// Finds the entry to compare. The right to compare the attribute is enough (slapd.access(5),
@@ -119,4 +138,20 @@ impl ReadView {
         }
         self.known(name, asker)
     }
+}
+
+fn equality(attribute: &AttributeType) -> Result<MatchingRule, OpError> {
+    attribute.equality.ok_or_else(|| {
+        let why = format!("attribute {} has no equality rule", attribute.name());
+        OpError::new(OpErrorKind::InappropriateMatching, why)
+    })
+}
+
+fn key(rule: MatchingRule, value: &[u8], schema: &Schema) -> Result<Vec<u8>, OpError> {
+    rule.normalize_assertion(value, schema)
+        .map_err(|error| OpError::new(OpErrorKind::InvalidAttributeSyntax, error.to_string()))
+}
+
+fn absent(attribute: &AttributeType, name: &str) -> OpError {
+    OpError::new(OpErrorKind::NoSuchAttribute, format!("no attribute {} in {name}", attribute.name()))
 }

@@ -39,23 +39,6 @@ impl ReadView {
         identity: &Identity,
         sink: &mut dyn FnMut(SearchItem<'_>),
     ) -> Result<(), OpError> {
-        let mut entry = Entry::new();
-        for class in ROOT_CLASSES.iter().filter(|class| self.config.schema.object_class(class).is_some()) {
-            self.push(&mut entry, "objectClass", class.as_bytes().to_vec());
-        }
-        let contexts = self.config.settings.naming_contexts();
-        for context in contexts {
-            self.push(&mut entry, "namingContexts", context.dn.to_string().into_bytes());
-        }
-        if let Some(context) = contexts.first() {
-            self.push(&mut entry, "defaultNamingContext", context.dn.to_string().into_bytes());
-        }
-        self.push(&mut entry, "subschemaSubentry", SUBSCHEMA_DN.as_bytes().to_vec());
-        for (name, values) in server {
-            for value in values {
-                self.push(&mut entry, name, value.clone());
-            }
-        }
         let all = Selection::parse(selection.iter().copied(), &self.config.schema);
         let mut names: Vec<&[u8]> = selection.to_vec();
         if all.all_user_attributes() {
@@ -63,7 +46,7 @@ impl ReadView {
             names.extend(ALWAYS_SHOWN.iter().map(|name| name.as_bytes()));
         }
         let selection = Selection::parse(names, &self.config.schema).matching(matched_values, &self.config.schema);
-        self.made_entry("", &entry, filter, &selection, types_only, identity, sink)
+        self.made_entry("", &self.root_entry(server), filter, &selection, types_only, identity, sink)
     }
 
     /// Returns whether `dn` names the root DSE or the subschema subentry.
@@ -85,6 +68,51 @@ impl ReadView {
         identity: &Identity,
         sink: &mut dyn FnMut(SearchItem<'_>),
     ) -> Result<(), OpError> {
+        self.made_entry(SUBSCHEMA_DN, &self.subschema_entry(), filter, selection, types_only, identity, sink)
+    }
+
+    /// Returns the root DSE if `dn` is empty, and otherwise the subschema subentry.
+    pub(super) fn server_entry(
+        &self,
+        dn: &str,
+        server: &ServerAttributes,
+        identity: &Identity,
+    ) -> Result<Entry, OpError> {
+        match dn.is_empty() {
+            true => self.require_readable(dn, identity).map(|()| self.root_entry(server)),
+            false => self.require_readable(SUBSCHEMA_DN, identity).map(|()| self.subschema_entry()),
+        }
+    }
+
+    fn require_readable(&self, dn: &str, identity: &Identity) -> Result<(), OpError> {
+        if !self.asker(identity).on_server(dn)?.has(Rights::READ) {
+            return Err(OpError::new(OpErrorKind::InsufficientAccess, "no access to the root DSE"));
+        }
+        Ok(())
+    }
+
+    fn root_entry(&self, server: &ServerAttributes) -> Entry {
+        let mut entry = Entry::new();
+        for class in ROOT_CLASSES.iter().filter(|class| self.config.schema.object_class(class).is_some()) {
+            self.push(&mut entry, "objectClass", class.as_bytes().to_vec());
+        }
+        let contexts = self.config.settings.naming_contexts();
+        for context in contexts {
+            self.push(&mut entry, "namingContexts", context.dn.to_string().into_bytes());
+        }
+        if let Some(context) = contexts.first() {
+            self.push(&mut entry, "defaultNamingContext", context.dn.to_string().into_bytes());
+        }
+        self.push(&mut entry, "subschemaSubentry", SUBSCHEMA_DN.as_bytes().to_vec());
+        for (name, values) in server {
+            for value in values {
+                self.push(&mut entry, name, value.clone());
+            }
+        }
+        entry
+    }
+
+    fn subschema_entry(&self) -> Entry {
         let mut entry = Entry::new();
         for class in ["top", "subentry", "subschema", "extensibleObject"] {
             if self.config.schema.object_class(class).is_some() {
@@ -104,7 +132,7 @@ impl ReadView {
         self.push(&mut entry, "entryDN", SUBSCHEMA_DN.as_bytes().to_vec());
         self.push(&mut entry, "subschemaSubentry", SUBSCHEMA_DN.as_bytes().to_vec());
         self.push(&mut entry, "hasSubordinates", b"FALSE".to_vec());
-        self.made_entry(SUBSCHEMA_DN, &entry, filter, selection, types_only, identity, sink)
+        entry
     }
 
     /// Adds a value if the schema defines the attribute. Results must not contain undefined
@@ -129,9 +157,7 @@ impl ReadView {
         identity: &Identity,
         sink: &mut dyn FnMut(SearchItem<'_>),
     ) -> Result<(), OpError> {
-        if !self.asker(identity).on_server(dn)?.has(Rights::READ) {
-            return Err(OpError::new(OpErrorKind::InsufficientAccess, "no access to the root DSE"));
-        }
+        self.require_readable(dn, identity)?;
         let inconsistent =
             |error: entry_codec::CodecError| OpError::new(OpErrorKind::Internal, format!("{dn}: {error}"));
         let bytes = entry_codec::encode(0, "", entry, &[], &self.config.schema).map_err(inconsistent)?;

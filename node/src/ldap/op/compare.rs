@@ -2,7 +2,8 @@
 
 use bindery_wire::request::CompareRequest;
 
-use super::request::{description_text, dn_text, require_here};
+use super::request::{description_text, dn_text, require_assertion, require_here};
+use super::root_dse;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -23,10 +24,15 @@ async fn run(
     require_here(connection, request.dn, controls)?;
     let dn = dn_text(request.dn)?;
     let view = connection.view(controls).await?;
-    if let Some(filter) = &controls.rare().assertion {
-        view.require_assertion(&dn, &connection.identity, filter)?;
-    }
+    require_assertion(connection, &view, &dn, controls)?;
     let assertion = &request.assertion;
     let description = description_text(assertion.attribute);
-    Ok(view.compare(&dn, &description, assertion.value, &connection.identity)?)
+    match view.compare(&dn, &description, assertion.value, &connection.identity) {
+        // Asking first would parse every name twice.
+        Err(_) if view.is_server_entry(&dn) => {
+            let server = root_dse::capabilities(connection, &view);
+            Ok(view.compare_server_entry(&dn, &description, assertion.value, &server, &connection.identity)?)
+        }
+        outcome => Ok(outcome?),
+    }
 }

@@ -1,5 +1,8 @@
 //! Conversions and checks that several operations apply to their requests.
 
+use bindery_directory::{OpError, ReadView};
+
+use super::root_dse;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -35,5 +38,22 @@ pub fn require_here(connection: &Connection, dn: &[u8], controls: &RequestContro
     match connection.latest().referral(dn_str(dn)?, &connection.identity)? {
         None => Ok(()),
         Some(uris) => Err(Answer::referral(uris)),
+    }
+}
+
+/// Checks the assertion of a read, if it has one, on the entry `dn`.
+#[inline]
+pub fn require_assertion(
+    connection: &Connection,
+    view: &ReadView,
+    dn: &str,
+    controls: &RequestControls,
+) -> Result<(), OpError> {
+    match &controls.rare().assertion {
+        Some(filter) if dn.is_empty() => {
+            view.require_root_assertion(&root_dse::capabilities(connection, view), &connection.identity, filter)
+        }
+        Some(filter) => view.require_assertion(dn, &connection.identity, filter),
+        None => Ok(()),
     }
 }

@@ -16,7 +16,7 @@ use super::entry_controls::{self, Usability};
 use super::follow::Follower;
 use super::paging::{Page, Resume};
 use super::query::{Query, Slice, Sliced, write_item};
-use super::request::dn_str;
+use super::request::{dn_str, require_assertion};
 use super::root_dse;
 use super::sorting::Sorting;
 use crate::ldap::advice;
@@ -73,13 +73,7 @@ pub async fn start(
     selection.resize_with(request.attributes.len(), Vec::new);
     request.attributes.iter().zip(&mut selection).for_each(|(given, copy)| given.clone_into(copy));
     let rare = controls.rare();
-    match &rare.assertion {
-        Some(filter) if base.is_empty() => {
-            view.require_root_assertion(&root_dse::capabilities(connection, &view), &connection.identity, filter)?;
-        }
-        Some(filter) => view.require_assertion(&base, &connection.identity, filter)?,
-        None => {}
-    }
+    require_assertion(connection, &view, &base, controls)?;
     let (sorting, mut sorter) =
         if rare.follow.is_some() { (None, None) } else { Sorting::start(connection, &view, controls)? };
     let (mut page, mut resume_after, mut memo) = (None, None, PlanMemo::default());
