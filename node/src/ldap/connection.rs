@@ -155,7 +155,7 @@ impl Connection {
     }
 
     /// Returns the identity that the client has bound as, whoever it acts as.
-    fn bound_as(&self) -> &Identity {
+    pub(super) fn bound_as(&self) -> &Identity {
         self.proxy.as_deref().unwrap_or(&self.identity)
     }
 

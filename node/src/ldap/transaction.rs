@@ -4,6 +4,7 @@
 
 use std::time::Instant;
 
+use bindery_directory::Identity;
 use bindery_directory::command::{Add, COMMAND_BYTES_MAX, Command, ENTRIES_MAX, Operation};
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::schema::Schema;
@@ -23,9 +24,11 @@ pub struct Transaction {
     state: Result<Updates, Failure>,
 }
 
-struct Updates {
+pub struct Updates {
     /// With their message ids.
-    commands: Vec<(i32, Command)>,
+    pub commands: Vec<(i32, Command)>,
+    /// The other identities that the client has acted as, each with its first message id.
+    pub proxied: Vec<(i32, Identity)>,
     bytes: usize,
     share: Share,
 }
@@ -42,7 +45,11 @@ pub enum Earlier {
 
 impl Transaction {
     pub fn new(identifier: Vec<u8>, share: Share) -> Transaction {
-        Transaction { identifier, began: Instant::now(), state: Ok(Updates { commands: Vec::new(), bytes: 0, share }) }
+        Transaction {
+            identifier,
+            began: Instant::now(),
+            state: Ok(Updates { commands: Vec::new(), proxied: Vec::new(), bytes: 0, share }),
+        }
     }
 
     /// Returns whether the transaction holds memory.
@@ -65,12 +72,14 @@ impl Transaction {
         }
     }
 
-    pub fn push(&mut self, message_id: i32, command: Command) -> Result<(), Answer> {
-        let Ok(Updates { commands, bytes, share }) = &mut self.state else {
+    pub fn push(&mut self, message_id: i32, command: Command, acts_as: Option<Identity>) -> Result<(), Answer> {
+        let Ok(Updates { commands, proxied, bytes, share }) = &mut self.state else {
             return Err(Answer::unwilling("the transaction has failed: end it"));
         };
         *bytes += command.encoded_len();
-        let memory = 2 * command.encoded_len() + UPDATE_BYTES;
+        let acts_as = acts_as.filter(|new| proxied.iter().all(|(_, known)| known != new));
+        let memory =
+            2 * command.encoded_len() + UPDATE_BYTES + acts_as.as_ref().and_then(Identity::dn).map_or(0, str::len);
         if commands.len() == ENTRIES_MAX || *bytes > COMMAND_BYTES_MAX {
             let mib = COMMAND_BYTES_MAX >> 20;
             return Err(Answer::admin_limit(format!(
@@ -86,12 +95,13 @@ impl Transaction {
             return Err(Answer::busy("other transactions have taken the memory; try again"));
         }
         commands.push((message_id, command));
+        proxied.extend(acts_as.map(|other| (message_id, other)));
         Ok(())
     }
 
-    /// Returns the updates with their message ids, and the memory that covers them.
-    pub fn end(self) -> Result<(Vec<(i32, Command)>, Share), Failure> {
-        self.state.map(|updates| (updates.commands, updates.share))
+    /// The memory stays reserved until the result is dropped.
+    pub fn end(self) -> Result<Updates, Failure> {
+        self.state
     }
 
     /// Follows the entry `dn` back through the updates so far.

@@ -15,7 +15,7 @@ use bindery_wire::extended::{TransactionEnd, decode_transaction_end_response};
 use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ChangeOperation::{Add, Increment};
 
-use crate::support::{PATIENCE, Site, admin, replace, values};
+use crate::support::{PATIENCE, Site, admin, as_user, replace, set, set_rules, values};
 
 /// Sends the updates of `work` in a transaction, and returns the result of its end.
 fn transaction(
@@ -23,10 +23,20 @@ fn transaction(
     commit: bool,
     work: impl FnOnce(&mut Client) -> io::Result<()>,
 ) -> io::Result<Outcome> {
+    transaction_with(client, &[], commit, work)
+}
+
+/// Also attaches `controls` to the updates.
+fn transaction_with(
+    client: &mut Client,
+    controls: &[Asked],
+    commit: bool,
+    work: impl FnOnce(&mut Client) -> io::Result<()>,
+) -> io::Result<Outcome> {
     let started = client.extended(extended::TRANSACTION_START, None)?;
     let identifier = started.value.ok_or_else(|| io::Error::other(started.diagnostic))?;
     let asked = Asked::new(control::TRANSACTION, |out| out.extend(&identifier));
-    client.with(&[asked], |client| Ok(work(client)))?;
+    client.with(&[controls, &[asked]].concat(), |client| Ok(work(client)))?;
     let mut value = Vec::new();
     TransactionEnd { commit, identifier: &identifier }.write(&mut value);
     client.extended(extended::TRANSACTION_END, Some(&value))
@@ -95,6 +105,31 @@ fn a_transaction_that_is_too_long_or_interrupted_by_a_bind_changes_nothing() {
     assert_eq!(found(&cluster.nodes[0], "(uid=t*)"), Some(0));
     transaction(&mut admin(&cluster.nodes[0]), true, add(1000)).unwrap().ok();
     assert_eq!(found(&cluster.nodes[0], "(uid=t*)"), Some(1000));
+}
+
+#[test]
+fn a_proxy_must_still_have_its_right_at_the_commit() {
+    let cluster = loaded(single(), &people(2));
+    let (node, proxy, user) = (&cluster.nodes[0], dn("u0"), dn("u1"));
+    set_rules(node, "access to attrs=sn by self write\naccess to * by users read");
+    set(node, "authz.policy", "any");
+    let (mut root, mut client) = (admin(node), Client::bound(node.ldap, &proxy, "secret").unwrap());
+    let mut change = |sn, meanwhile: &dyn Fn() -> io::Result<Outcome>| {
+        let work = |client: &mut Client| {
+            replace(client, &user, "sn", &[sn])?.ok();
+            meanwhile().map(|outcome| drop(outcome.ok()))
+        };
+        transaction_with(&mut client, &[as_user(&format!("dn:{user}"))], true, work).unwrap()
+    };
+    for (holder, name, value) in [(&proxy, "authzTo", &user), (&user, "authzFrom", &proxy)] {
+        let grant = || replace(&mut admin(node), holder, name, &[value]);
+        grant().unwrap().ok();
+        change(name, &grant).ok();
+        change("revoked", &|| replace(&mut admin(node), holder, name, &[])).is(123);
+        assert_eq!(values(&mut root, &user, "sn"), [name]);
+    }
+    replace(&mut root, &user, "authzFrom", &[&proxy]).unwrap().ok();
+    change("deleted", &|| admin(node).delete(&user)).is(50);
 }
 
 /// Sends transactions of two adds and an increment until `stop`. Every other one ends with an

@@ -6,6 +6,7 @@ use bindery_wire::Request;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
+use crate::ldap::transaction::Failure;
 
 /// Makes the connection act as `authz_id` until the end of `request`.
 pub async fn assume(
@@ -25,6 +26,28 @@ pub async fn assume(
     let other = authorized(connection, &view, authz_id)?;
     connection.act_as(other);
     connection.require_active(&view).inspect_err(|_| connection.act_as_itself()).map_err(|_| denied())
+}
+
+/// Fails unless the client may still act as the `others` of a transaction, which may be minutes
+/// old. Each comes with a message id.
+pub(super) async fn confirm(connection: &mut Connection, others: &[(i32, Identity)]) -> Result<(), Failure> {
+    if others.is_empty() {
+        return Ok(());
+    }
+    let view = connection.catch_up().await.map_err(|answer| (None, answer))?;
+    for (id, other) in others {
+        // The rules cannot be tested on an account that has been deleted.
+        let active = view.require_active(other, || connection.server.accounts.now_us());
+        if !active
+            .and_then(|_| view.may_act_as(connection.bound_as(), other))
+            .map_err(|error| (Some(*id), error.into()))?
+        {
+            return Err((Some(*id), denied()));
+        }
+        // A permission may be a search.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
 }
 
 /// Tells nothing about the other identity, not even whether it exists.

@@ -7,6 +7,7 @@ use bindery_wire::extended::{TransactionEnd, write_transaction_end_response};
 use bindery_wire::list::Element;
 use tokio::time::Instant;
 
+use super::proxied;
 use super::write::{read_control, settle, sign};
 use crate::ldap::connection::Connection;
 use crate::ldap::respond::Answer;
@@ -55,8 +56,9 @@ pub(super) async fn end(connection: &mut Connection, value: Option<&[u8]>) -> Re
 
 /// Returns the message ids and the encoded response controls of the updates that have any.
 async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i32, Vec<u8>)>, Failure> {
-    let (updates, _memory) = open.end()?;
-    let (ids, updates): (Vec<i32>, Vec<Command>) = updates.into_iter().unzip();
+    let collected = open.end()?;
+    proxied::confirm(connection, &collected.proxied).await?;
+    let (ids, updates): (Vec<i32>, Vec<Command>) = collected.commands.into_iter().unzip();
     let command = Command::new(&connection.identity, Operation::Transaction(command::Transaction { updates }));
     let (reply, index) =
         replicate(connection, Command { level: PROTOCOL_LEVEL, ..command }).await.map_err(|answer| (None, answer))?;

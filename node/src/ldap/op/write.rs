@@ -50,12 +50,13 @@ async fn perform(
         return Err(Answer::unwilling("change the administrator's password in a request without these controls"));
     }
     if let Some(identifier) = &rare.transaction {
+        let acts_as = (connection.identity != *connection.bound_as()).then(|| connection.identity.clone());
         let open = connection.transaction.as_mut().filter(|open| open.identifier == *identifier);
         let open = open.ok_or_else(|| Answer::unwilling("there is no such transaction on this connection"))?;
         if rare.write.no_op {
             return Err(Answer::unwilling("the no-op control does not work in a transaction: abort it instead"));
         }
-        return open.push(id, command).map(|()| Answer::success());
+        return open.push(id, command, acts_as).map(|()| Answer::success());
     }
     let policy = policy_notice::subject(&command);
     // The assertion and the copy are about the entry as the first step finds it.
