@@ -31,6 +31,10 @@ pub struct Job {
 }
 
 impl Job {
+    pub fn require_client(&self) -> Result<(), String> {
+        if self.replies.is_closed() { Err("the client disconnected".to_owned()) } else { Ok(()) }
+    }
+
     /// Waits until a new cluster has created its directory.
     async fn wait_for_directory(&self) -> Result<(), Status> {
         let (parts, began) = (&self.shared.parts, Instant::now());

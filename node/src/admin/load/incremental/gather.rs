@@ -101,7 +101,7 @@ impl Gatherer<'_> {
     }
 
     fn take(&mut self, batch: &mut Vec<Parsed>) -> Result<(), Stopped> {
-        self.job.require_client()?;
+        self.job.require_client().map_err(Stopped)?;
         if self.job.options.mirror {
             batch.iter_mut().try_for_each(|parsed| self.reuse_hashes(parsed))?;
         }
@@ -131,7 +131,7 @@ impl Gatherer<'_> {
         let parts = &self.job.shared.parts;
         let stored = parts.directory.view().password_hashes_at(&add.dn)?;
         for hash in stored {
-            self.job.require_client()?;
+            self.job.require_client().map_err(Stopped)?;
             for (at, (attribute, value)) in clear.clone().into_iter().enumerate() {
                 let value = &mut add.attributes[attribute].values[value];
                 let verifying =
@@ -162,7 +162,7 @@ impl Gatherer<'_> {
         let scheme = self.job.options.scheme;
         let started = std::time::Instant::now();
         let hashing = stream::iter(work.into_iter().map(|(place, clear)| async move {
-            self.job.require_client()?;
+            self.job.require_client().map_err(Stopped)?;
             let hashed = passwords.hash(scheme, clear).await.map_err(|error| Stopped(error.to_string()));
             Counters::add(&counters.passwords_hashed, 1);
             hashed.map(|hashed| (place, hashed))
@@ -182,10 +182,6 @@ impl Gatherer<'_> {
 }
 
 impl Job {
-    fn require_client(&self) -> Result<(), Stopped> {
-        if self.replies.is_closed() { Err(Stopped("the client disconnected".to_owned())) } else { Ok(()) }
-    }
-
     /// Reports an invalid entry to the client. Returns an error if the load must stop.
     fn fault(&self, fault: Fault) -> Result<(), Stopped> {
         let problem = match fault {

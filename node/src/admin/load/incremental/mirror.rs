@@ -87,9 +87,7 @@ struct Node<'a> {
 
 impl Target for Node<'_> {
     fn view(&self) -> Result<ReadView, MirrorError> {
-        if self.job.replies.is_closed() {
-            return Err(MirrorError::Stopped("the client disconnected".to_owned()));
-        }
+        self.job.require_client().map_err(MirrorError::Stopped)?;
         Ok(self.job.shared.parts.directory.view())
     }
 

@@ -53,9 +53,7 @@ impl Work {
 
     /// Fails if the client has disconnected or the load was cancelled.
     pub fn check(&self) -> Result<(), Halt> {
-        if self.job.replies.is_closed() {
-            return Err(Halt::Stopped("the client disconnected".to_owned()));
-        }
+        self.job.require_client().map_err(Halt::Stopped)?;
         if self.cancelled.load(Ordering::Acquire) {
             let why = self.lost.lock().clone();
             return Err(Halt::Stopped(why.unwrap_or_default()));
