@@ -101,7 +101,6 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     let certificates = Certificates::open(&config)?;
     let pass_through = config.pass_through.clone().map(ldap::PassThrough::open).transpose()?;
     let network = NodeNetwork::new(Protection::choose(&config, certificates.cluster.clone()), config.peers.clone());
-    let descriptors = descriptors::raise();
     tokio::spawn(crate::host::process::report_overruns(config.memory_bytes));
     // Try the ports before forming a cluster, so that a conflict leaves no state behind. Keep them
     // closed until the node can answer: a fetch may take long, and clients must try another node.
@@ -136,7 +135,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     let activity = Arc::new(Activity::default());
     let capacity = connection_capacity(
         &config,
-        descriptors::connections(descriptors, clients.reactors()),
+        descriptors::connections(descriptors::limit(), clients.reactors()),
         certificates.ldap.is_some(),
     );
     let connections = capacity.budgeted + capacity.lean;

@@ -103,7 +103,7 @@ impl ServeArgs {
 
 /// Runs a node until it is told to stop.
 pub fn main(args: ServeArgs) -> u8 {
-    descriptors::preallocate(descriptors::raise());
+    descriptors::raise();
     let (cluster, clients) = match (Relay::start(), ClientThreads::start()) {
         (Ok(cluster), Ok(clients)) => (cluster, clients),
         (Err(error), _) | (_, Err(error)) => {

@@ -1,7 +1,7 @@
 //! Budgets file descriptors. A node that runs out of them cannot write its log, so clients must
 //! never take them all.
 
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::limits;
 
@@ -14,25 +14,20 @@ const PER_REACTOR: u64 = 5;
 /// The node accepts this many clients however low the limit is.
 const CONNECTIONS_MIN: u64 = 16;
 
-/// Raises the soft limit to the hard one and returns how many descriptors the process may open.
-pub fn raise() -> u64 {
-    let mut limit = getrlimit(Resource::Nofile);
-    if limit.current != limit.maximum {
-        let wanted = rustix::process::Rlimit { current: limit.maximum, maximum: limit.maximum };
-        if setrlimit(Resource::Nofile, wanted).is_ok() {
-            limit = wanted;
-        }
-    }
-    // `None` means unlimited.
-    limit.current.unwrap_or(u64::MAX)
+/// Raises the soft limit to the hard one, and makes the kernel allocate its table, at 8 bytes per
+/// descriptor. Call it before the first thread starts. Later, each doubling of the table would
+/// stall accepts for a while.
+pub fn raise() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    // After a failure, the old limit holds, or the table grows on demand.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let _ = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), limit().min(limits::CONNECTIONS as u64) as i32 - 1);
 }
 
-/// Makes the kernel allocate its table for these `descriptors`, at 8 bytes each. Call it before
-/// the first thread starts. Later, each doubling of the table would stall accepts for a while.
-pub fn preallocate(descriptors: u64) {
-    let highest = descriptors.min(limits::CONNECTIONS as u64) as i32 - 1;
-    // After a failure, the table still grows on demand.
-    let _ = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), highest);
+/// Returns how many descriptors the process may open.
+pub fn limit() -> u64 {
+    // `None` means unlimited.
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
 /// Returns how many LDAP connections the node can accept without using its reserve.
