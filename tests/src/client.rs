@@ -333,6 +333,11 @@ impl Client {
         }
     }
 
+    /// Closes only the sending side, as `nc -N` does.
+    pub fn stop_sending(&self) -> io::Result<()> {
+        self.stream.shutdown(std::net::Shutdown::Write)
+    }
+
     /// Sends a request and returns its message id.
     pub fn send(&mut self, request: &Request<'_>, controls: &[Control<'_>]) -> io::Result<i32> {
         let id = self.next_id;

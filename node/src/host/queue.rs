@@ -11,8 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Until it has waited this long, a client is always served. A script may close its side of the
-/// connection and still read the answer.
+/// Until it has waited this long, a client is always served. A shorter wait is no overload.
 const GRACE: Duration = Duration::from_millis(500);
 /// The queue counts as overloaded for this long after it has skipped a client.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);

@@ -33,6 +33,9 @@ pub enum Step {
     Search(op::search::Started),
     /// The client has requested StartTLS with this message id, and the session must respond.
     StartTls(i32),
+    /// The client stopped sending while this login waited, and nothing has happened yet. The text
+    /// is for the access log.
+    Skipped(Box<str>),
     /// The client has sent Unbind.
     Unbind,
     /// The session must flush the output and close the connection.
@@ -109,7 +112,12 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Tr
             Ok(search) => return Step::Search(search),
             Err(answer) => (ResponseTag::SearchDone, answer),
         },
-        Request::Bind(request) => (ResponseTag::Bind, op::bind::bind(connection, request, &controls, stream).await),
+        Request::Bind(request) => match op::bind::bind(connection, request, &controls, stream).await {
+            answer if answer.code() == ResultCode::CANCELED => {
+                return Step::Skipped(activity::describe(&message.request).into());
+            }
+            answer => (ResponseTag::Bind, answer),
+        },
         Request::Unbind => return Step::Unbind,
         // Requests are served in order, so the target operation has already ended.
         Request::Abandon(_) => return Step::Answered,

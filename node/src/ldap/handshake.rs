@@ -8,31 +8,29 @@ use std::io;
 use futures_util::future::poll_immediate;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 use super::idle::IdleConnections;
 use crate::host::queue::Queue;
 use crate::limits;
 use crate::net::transport;
 
-/// Awaits the client's part of `what`, unless the client is too slow or is evicted.
-pub async fn from_client<T>(
-    idle: &IdleConnections,
-    what: &str,
-    input: impl Future<Output = io::Result<T>>,
-) -> io::Result<T> {
-    let stalled = || Err(io::Error::other(format!("{what} timed out, or made room for another client")));
-    idle.wait(false, limits::HANDSHAKE, input).await.unwrap_or_else(stalled)
+/// The error for a client that was too slow with `what`, or was evicted.
+pub fn stalled(what: &str) -> io::Error {
+    io::Error::other(format!("{what} timed out, or made room for another client"))
 }
 
 /// Runs the handshake that `accept` begins.
 pub async fn in_turn<T, F: Future<Output = io::Result<T>>>(
     turns: &Queue,
     idle: &IdleConnections,
+    is_bound: bool,
     stream: TcpStream,
     accept: impl FnOnce(TcpStream) -> F,
 ) -> io::Result<T> {
-    const WHAT: &str = "the TLS handshake";
-    from_client(idle, WHAT, stream.readable()).await?;
+    let (began, stalled) = (Instant::now(), || stalled("the TLS handshake"));
+    idle.wait(is_bound, limits::HANDSHAKE, stream.readable()).await.ok_or_else(stalled)??;
+    let time_left = limits::HANDSHAKE.saturating_sub(began.elapsed());
     let check = || match transport::is_closed(stream.ready(Interest::READABLE)) {
         true => Err(io::Error::other("the client gave up while its TLS handshake waited for others")),
         false => Ok(()),
@@ -45,7 +43,7 @@ pub async fn in_turn<T, F: Future<Output = io::Result<T>>>(
         return ended;
     }
     drop(turn);
-    from_client(idle, WHAT, handshake).await
+    idle.wait(is_bound, time_left, handshake).await.ok_or_else(stalled)?
 }
 
 #[cfg(test)]
@@ -58,17 +56,35 @@ mod tests {
 
     use super::*;
 
+    async fn connect() -> (TcpStream, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        (TcpStream::connect(listener.local_addr().unwrap()).await.unwrap(), listener.accept().await.unwrap().0)
+    }
+
+    #[tokio::test]
+    async fn a_bound_client_is_not_evicted_and_its_waits_share_one_limit() {
+        let (mut client, stream) = connect().await;
+        tokio::time::pause();
+        let (turns, idle) = (Queue::new(1), IdleConnections::default());
+        let mut handshake =
+            Box::pin(in_turn(&turns, &idle, true, stream, |_| std::future::pending::<io::Result<()>>()));
+        for _ in 0..3 {
+            assert!(timeout(limits::HANDSHAKE / 4, &mut handshake).await.is_err());
+            idle.evict();
+        }
+        client.write_all(b"hello").await.unwrap();
+        assert!(timeout(limits::HANDSHAKE / 2, handshake).await.unwrap().is_err());
+    }
+
     #[tokio::test]
     async fn only_the_wait_for_the_client_can_end_a_handshake() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut client, stream) = connect().await;
         client.write_all(b"hello").await.unwrap();
-        let (stream, _) = listener.accept().await.unwrap();
         stream.readable().await.unwrap();
         tokio::time::pause();
         let (turns, idle, has_begun) = (Queue::new(1), IdleConnections::default(), Cell::new(false));
         let other = turns.take(1, None, || Err(())).await.unwrap();
-        let mut handshake = Box::pin(in_turn(&turns, &idle, stream, |_| {
+        let mut handshake = Box::pin(in_turn(&turns, &idle, false, stream, |_| {
             has_begun.set(true);
             std::future::pending::<io::Result<()>>()
         }));

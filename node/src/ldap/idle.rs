@@ -15,7 +15,8 @@ use crate::limits;
 
 #[derive(Default)]
 struct Queue {
-    /// Keyed by `(is_bound, sequence number)`, which is the eviction order.
+    /// Keyed by `(is_bound, sequence number)`, which is the eviction order. The time is when the
+    /// connection fell idle.
     connections: BTreeMap<(bool, u64), (Instant, Arc<Notify>)>,
     next: u64,
 }
@@ -39,24 +40,24 @@ impl Drop for IdleGuard<'_> {
 impl IdleConnections {
     /// Awaits `client`. Returns `None` on timeout or if the connection is evicted.
     pub async fn wait<T>(&self, is_bound: bool, time_limit: Duration, client: impl Future<Output = T>) -> Option<T> {
-        let mut client = std::pin::pin!(client);
+        let (mut client, since) = (std::pin::pin!(client), Instant::now());
         let grace = time_limit.min(if is_bound { limits::EVICTABLE_AFTER_BOUND } else { limits::EVICTABLE_AFTER });
         if let Ok(done) = timeout(grace, &mut client).await {
             return Some(done);
         }
-        let guard = self.begin(is_bound);
+        let guard = self.begin(is_bound, since);
         tokio::select! {
             done = timeout(time_limit - grace, client) => done.ok(),
             () = guard.evicted.notified() => None,
         }
     }
 
-    fn begin(&self, is_bound: bool) -> IdleGuard<'_> {
+    fn begin(&self, is_bound: bool, since: Instant) -> IdleGuard<'_> {
         let evicted = Arc::new(Notify::new());
         let mut queue = self.0.lock();
         let number = (is_bound, queue.next);
         queue.next += 1;
-        queue.connections.insert(number, (Instant::now(), evicted.clone()));
+        queue.connections.insert(number, (since, evicted.clone()));
         IdleGuard { queue: self, number, evicted }
     }
 
@@ -71,7 +72,7 @@ impl IdleConnections {
     pub fn evict_dormant(&self) {
         if let Some(first) = self.0.lock().connections.first_entry()
             && let ((false, _), (since, _)) = (first.key(), first.get())
-            && limits::EVICTABLE_AFTER + since.elapsed() >= limits::DORMANT_AFTER
+            && since.elapsed() >= limits::DORMANT_AFTER
         {
             first.remove().1.notify_one();
         }

@@ -159,7 +159,8 @@ async fn begin(
         rustix::net::sockopt::set_tcp_keepidle(&stream, limits::KEEPALIVE_IDLE)?;
     }
     if peer.is_some_and(|peer| listener.proxies.iter().any(|subnet| subnet.contains(peer.ip()))) {
-        let client = handshake::from_client(&server.idle, "the PROXY header", proxy::read(&mut stream)).await?;
+        let client = server.idle.wait(false, limits::HANDSHAKE, proxy::read(&mut stream)).await;
+        let client = client.ok_or_else(|| handshake::stalled("the PROXY header"))??;
         tracing::debug!(?client, balancer = ?peer, "proxied connection");
         // Even if the balancer is local, the client may have reached it over the network.
         link.local = false;
@@ -171,7 +172,8 @@ async fn begin(
     let tls = server.tls.as_ref().expect("the configuration refuses ldaps:// without a certificate");
     // The handshake needs far more memory than an open connection.
     let (stream, channel) =
-        Box::pin(handshake::in_turn(&server.handshakes, &server.idle, stream, |stream| tls.accept(stream))).await?;
+        Box::pin(handshake::in_turn(&server.handshakes, &server.idle, false, stream, |stream| tls.accept(stream)))
+            .await?;
     link.tls = Some(Box::new(channel));
     Ok((Transport::Tls(Box::new(stream)), link))
 }

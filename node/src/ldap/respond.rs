@@ -433,7 +433,7 @@ impl From<LoginError> for Answer {
         match error {
             LoginError::Stopped(error) => error.into(),
             LoginError::Throttled(error) => error.into(),
-            LoginError::Left => Answer::new(ResultCode::BUSY, error.to_string()),
+            LoginError::Left => Answer::canceled(),
         }
     }
 }

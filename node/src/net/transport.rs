@@ -38,6 +38,15 @@ impl Transport {
         }
     }
 
+    /// Waits until the socket has an error, such as a reset.
+    pub async fn failed(&self) {
+        let _ = match self {
+            Transport::Tcp(stream) => stream.ready(Interest::ERROR).await,
+            Transport::Unix(stream) => stream.ready(Interest::ERROR).await,
+            Transport::Tls(stream) => stream.get_ref().0.ready(Interest::ERROR).await,
+        };
+    }
+
     /// Makes the calling runtime watch the socket instead of its present one. After a failure,
     /// such as a lack of file descriptors, the socket works as before.
     pub fn watch_here(&mut self) -> io::Result<()> {

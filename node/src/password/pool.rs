@@ -4,6 +4,7 @@
 //! limited number of slots, so that a burst of logins can neither exhaust memory nor block the
 //! threads that serve connections.
 
+use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -120,7 +121,7 @@ impl Passwords {
         if !is_slow(stored) {
             return Ok(any_matches(stored, clear, &mut Workspace::default()));
         }
-        let permits = self.pool.reserve(self.source, slots_for(stored).max(1)).await?;
+        let permits = self.pool.reserve(self.source, slots_for(stored).max(1)).await;
         let (stored, clear) = (stored.to_vec(), clear.to_vec());
         run(permits, move |workspace| any_matches(&stored, &clear, workspace)).await
     }
@@ -179,7 +180,7 @@ impl Passwords {
         let turn = pool.flood.turn(&attempt).await?;
         // The lane limits the processor time, so a hash needs slots only for its memory.
         let slots = slots_for(&stored);
-        let permits = pool.reserve(None, slots).await?;
+        let permits = pool.reserve(None, slots).await;
         let work = move |workspace: &mut Workspace| {
             let began = Instant::now();
             let is_right = any_matches(&stored, &clear, workspace) && is_open;
@@ -220,7 +221,7 @@ impl Passwords {
         salt: Vec<u8>,
         iterations: u32,
     ) -> Result<ScramSecret, PasswordsStopped> {
-        run(self.pool.reserve(self.source, 1).await?, move |_| ScramSecret::derive(&clear, &salt, iterations)).await
+        run(self.pool.reserve(self.source, 1).await, move |_| ScramSecret::derive(&clear, &salt, iterations)).await
     }
 
     /// Records a successful login, so that the next one like it bypasses the slow lane.
@@ -237,7 +238,7 @@ impl Passwords {
             *workspace = Workspace::default();
             scheme.hash(&clear, random)
         };
-        run(self.pool.reserve(self.source, 1).await?, work).await
+        run(self.pool.reserve(self.source, 1).await, work).await
     }
 
     /// Returns the throttle, which LDAP and the admin API share.
@@ -257,8 +258,9 @@ impl Passwords {
 }
 
 impl Pool {
-    async fn reserve(&self, source: Option<u64>, slots: u32) -> Result<Permits, PasswordsStopped> {
-        self.reserve_while(source, slots, || Ok(())).await
+    async fn reserve(&self, source: Option<u64>, slots: u32) -> Permits {
+        let Ok(permits) = self.reserve_while::<Infallible>(source, slots, || Ok(())).await;
+        permits
     }
 
     /// See [`Queue::take`] for `check`.
@@ -350,9 +352,9 @@ mod tests {
     async fn a_cancelled_hash_keeps_its_slot_until_it_ends() {
         let pool = Passwords::new(1, None, Arc::new(bindery_raft::SystemRandomness)).pool;
         let (finish, finished) = std::sync::mpsc::channel::<()>();
-        assert!(run(pool.reserve(None, 1).await.unwrap(), move |_| finished.recv()).now_or_never().is_none());
+        assert!(run(pool.reserve(None, 1).await, move |_| finished.recv()).now_or_never().is_none());
         assert!(pool.reserve(None, 1).now_or_never().is_none());
         drop(finish);
-        assert!(pool.reserve(None, 1).await.is_ok());
+        assert_eq!(pool.reserve(None, 1).await.taken.slots.num_permits(), 1);
     }
 }

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use bindery_model::password::Scheme;
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, signal};
+use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, signal};
+use bindery_wire::oid::extended::WHO_AM_I;
+use bindery_wire::request::{DeleteRequest, ExtendedRequest, Request};
 use rustix::process::Signal;
 
 use crate::support::*;
@@ -33,6 +35,9 @@ fn the_kernel_holds_a_crowd_until_the_node_accepts_it() {
     }
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
+    let table = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap();
+    assert!(table.trim().parse::<usize>().unwrap() > CROWD, "the table of descriptors would have to grow");
     signal(node.pid(), Signal::STOP);
     let mut crowd = connect(node, CROWD);
     signal(node.pid(), Signal::CONT);
@@ -54,10 +59,50 @@ fn a_crowd_replaces_idle_anonymous_connections_without_pauses() {
     has(&bound.who_am_i().unwrap(), "u0");
 }
 
+fn with_slow_passwords(options: ClusterOptions, count: usize) -> ProcessCluster {
+    let hash = String::from_utf8(Scheme::Argon2id.hash(b"secret", [7; 16])).unwrap();
+    loaded(options, &people(count).replace(HASH, &hash))
+}
+
+#[test]
+fn scripts_behind_a_crowd_are_served_although_they_have_stopped_sending() {
+    let cluster = with_slow_passwords(ClusterOptions { tls: true, ..single() }, 2);
+    let node = &cluster.nodes[0];
+    let secure = || Client::ldaps(node.ldaps, &cluster.certificates().join("ca.crt")).unwrap();
+    let (mut crowd, mut scripts, mut writer) = (connect(node, 60), connect(node, 3), secure());
+    scripts.extend([secure(), secure(), secure()]);
+    for client in crowd.iter_mut().chain(&mut scripts) {
+        client.send_bind(&dn("u0"), "secret").unwrap();
+    }
+    writer.send_bind(ADMIN_DN, ADMIN_PASSWORD).unwrap();
+    crowd[3].receive_outcome(1).unwrap().ok();
+    // The pause makes the wait long on any machine.
+    signal(node.pid(), Signal::STOP);
+    let who_am_i = Request::Extended(ExtendedRequest { name: WHO_AM_I.as_bytes(), value: None });
+    let sequels = [None, Some(Request::Unbind), Some(who_am_i)];
+    for (script, sequel) in scripts.iter_mut().zip(sequels.iter().cycle()) {
+        if let Some(request) = sequel {
+            script.send(request, &[]).unwrap();
+        }
+        script.stop_sending().unwrap();
+    }
+    writer.send(&Request::Delete(DeleteRequest { dn: dn("u1").as_bytes() }), &[]).unwrap();
+    drop(writer);
+    std::thread::sleep(Duration::from_secs(1));
+    signal(node.pid(), Signal::CONT);
+    for (script, sequel) in scripts.iter_mut().zip(sequels.iter().cycle()) {
+        script.receive_outcome(1).unwrap().ok();
+        if let Some(Request::Extended(_)) = sequel {
+            has(&String::from_utf8_lossy(&script.receive().unwrap()), "u0");
+        }
+        assert!(script.receive().is_err());
+    }
+    eventually(node, |node| Client::admin(node.ldap).unwrap().compare(&dn("u1"), "uid", "u1").unwrap().code == 32);
+}
+
 #[test]
 fn the_passwords_of_a_crowd_that_has_left_are_not_hashed() {
-    let hash = String::from_utf8(Scheme::Argon2id.hash(b"secret", [7; 16])).unwrap();
-    let cluster = loaded(single(), &people(1).replace(HASH, &hash));
+    let cluster = with_slow_passwords(single(), 1);
     let node = &cluster.nodes[0];
     node.admin_ok(&["config", "set", "log.access", "on"]);
     let logins =
@@ -66,12 +111,15 @@ fn the_passwords_of_a_crowd_that_has_left_are_not_hashed() {
         login(node, "u0");
         !logins().is_empty()
     });
-    for mut client in connect(node, CROWD) {
+    for (mut client, says_so) in connect(node, CROWD).into_iter().zip([true, false].into_iter().cycle()) {
         client.send_bind(&dn("u0"), "secret").unwrap();
+        if says_so {
+            client.send(&Request::Unbind, &[]).unwrap();
+        }
     }
     login(node, "u0");
     eventually(node, |_| logins().len() > CROWD);
-    let skipped = logins().iter().filter(|line| line.contains("busy")).count();
+    let skipped = logins().iter().filter(|line| line.contains("canceled")).count();
     assert!(skipped > CROWD / 2, "{skipped}");
 }
 

@@ -17,6 +17,7 @@ use crate::net::transport::Transport;
 const VERSION: u8 = 3;
 
 /// Authenticates the connection, which `dispatch` has already reset to anonymous (RFC 4513 4).
+/// Only a skipped login has the result `canceled`.
 pub async fn bind(
     connection: &mut Connection,
     request: &BindRequest<'_>,

@@ -14,7 +14,7 @@ use crate::ldap::server::Server;
 use crate::limits;
 use crate::net::transport::Transport;
 use crate::password::throttle::{Account, source_of};
-use crate::password::{Attempt, LastLogin};
+use crate::password::{Attempt, LastLogin, LoginError};
 
 /// Stands in for a name without a password, so that its failure takes as long as a real one.
 struct Decoy {
@@ -145,7 +145,11 @@ pub(super) async fn try_password(
     let is_right = match proof {
         Proof::Password(clear, stream) if !is_open || !is_remote() => {
             let has_left = || stream.is_some_and(Transport::is_closed);
-            server.passwords.verify_login(attempt, stored, clear, is_open, &throttles, &has_left).await?
+            let is_right = server.passwords.verify_login(attempt, stored, clear, is_open, &throttles, &has_left).await;
+            if let Err(LoginError::Left) = is_right {
+                connection.last_login = last;
+            }
+            is_right?
         }
         _ => {
             let decide = async { Some(is_open && decide_elsewhere(server, stored, proof).await?) };

@@ -4,6 +4,7 @@
 //! responses together. A long search runs in slices. Between slices, the session flushes results,
 //! checks for Abandon and Unbind, and yields to other tasks.
 
+mod departure;
 mod followers;
 mod search;
 mod stop;
@@ -197,7 +198,9 @@ impl Session {
         let Session { stream, mut connection, buffers, reactor, .. } = self;
         let (Transport::Tcp(stream), Some(tls)) = (stream, &connection.server.tls) else { return None };
         let Server { handshakes, idle, .. } = &*connection.server;
-        match handshake::in_turn(handshakes, idle, stream, |stream| tls.accept(stream)).await {
+        match handshake::in_turn(handshakes, idle, !connection.is_anonymous(), stream, |stream| tls.accept(stream))
+            .await
+        {
             Ok((stream, channel)) => {
                 connection.link.tls = Some(Box::new(channel));
                 // A login must not begin outside TLS and end inside.
@@ -233,6 +236,8 @@ impl Session {
     /// Serves all complete requests in the buffer and flushes the responses.
     async fn serve_received(&mut self) -> Result<Next, End> {
         self.connection.begin();
+        // While a skipped login is repeated, the bytes of its response that the client already has.
+        let mut sent_ahead = None;
         loop {
             // A client that pipelines searches can keep this loop running for ever, so discard
             // served requests here too.
@@ -264,9 +269,12 @@ impl Session {
             if !self.followers.is_empty() {
                 self.interrupt_followers(message);
             }
-            // Requests that were sent with a bind rely on it, even if nobody reads the answers.
-            let stream = (end == buffer.len()).then_some(&self.stream);
+            // A large request leaves the buffer, so it could not be repeated.
+            let stream = (sent_ahead.is_none() && length <= self.buffers.free_bytes).then_some(&self.stream);
             let step = dispatch::serve(&mut self.connection, message, stream).await;
+            if let Some(bytes) = sent_ahead.take() {
+                self.connection.output.drain(..self.connection.output.len().min(bytes));
+            }
             self.start = end;
             self.input = buffer;
             let permit = if length > self.buffers.free_bytes { self.forget_large_request() } else { None };
@@ -284,7 +292,12 @@ impl Session {
                     search.recycle();
                 }
                 Step::Search(Started::Follower(follower)) => Box::pin(self.follow(*follower)).await?,
-                Step::Unbind => return Err(End::Closed),
+                Step::Skipped(what) => {
+                    sent_ahead = Some(Box::pin(self.require_client(what.into())).await?);
+                    self.start = begin;
+                }
+                // A client that has stopped sending may still read the earlier responses.
+                Step::Unbind => return self.flush().await.and(Err(End::Closed)),
                 Step::Disconnect => return Ok(Next::Close),
                 Step::StartTls(id) => {
                     let allowed = self.may_start_tls();
