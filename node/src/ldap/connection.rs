@@ -60,11 +60,18 @@ pub struct Connection {
     pub(super) turn: Option<Turn>,
     /// The log index of this connection's last acknowledged write. Later reads must include it.
     own_write: u64,
-    /// A cached view, valid for all requests that arrived before its read barrier began.
-    read: Option<(ReadLevel, Read)>,
+    barrier: Option<Barrier>,
     /// When the current request was received, or the previous one was answered.
     began: Instant,
     open: OpenConnection,
+}
+
+/// A read barrier that has been passed. It serves all requests that arrived before it began.
+struct Barrier {
+    level: ReadLevel,
+    confirmed: bool,
+    /// Once this is released, any later version will do.
+    view: Option<ReadView>,
 }
 
 /// A SCRAM login that waits for the client's proof.
@@ -97,7 +104,7 @@ impl Connection {
             paged_memo: None,
             turn: None,
             own_write: 0,
-            read: None,
+            barrier: None,
             began: Instant::now(),
             open: server.activity.connected(),
             link,
@@ -265,7 +272,15 @@ impl Connection {
 
     /// Drops the cached view. Requests that arrive later need a read barrier of their own.
     pub fn forget_view(&mut self) {
-        self.read = None;
+        self.barrier = None;
+    }
+
+    /// Drops the cached view, but keeps its barrier. Call this before a long wait: while a view
+    /// lives, the store cannot reuse the pages that later writes replace.
+    pub(super) fn release_view(&mut self) {
+        if let Some(barrier) = &mut self.barrier {
+            barrier.view = None;
+        }
     }
 
     /// Awaits I/O with the client. Returns `None` on timeout or eviction. A bound connection can
@@ -286,10 +301,15 @@ impl Connection {
     /// Returns a view that is recent enough for the current request.
     pub(super) async fn view(&mut self, controls: &RequestControls) -> Result<ReadView, Answer> {
         let level = if controls.dont_use_copy { ReadLevel::Strict } else { self.server.reads.level() };
-        if let Some((at, read)) = &self.read
-            && (*at == level || *at == ReadLevel::Strict)
+        if let Some(barrier) = &self.barrier
+            && (barrier.level == level || barrier.level == ReadLevel::Strict)
         {
-            return Ok(self.own_view(read.view.clone()));
+            return match &barrier.view {
+                Some(view) => Ok(self.own_view(view.clone())),
+                None => {
+                    self.adopt(barrier.level, Read { view: self.server.reads.latest(), confirmed: barrier.confirmed })
+                }
+            };
         }
         let read = self.server.reads.read(level, self.own_write).await?;
         self.adopt(level, read)
@@ -310,7 +330,7 @@ impl Connection {
         }
         let view = read.view.clone();
         self.require_active(&view)?;
-        self.read = Some((level, read));
+        self.barrier = Some(Barrier { level, confirmed: read.confirmed, view: Some(read.view) });
         Ok(self.own_view(view))
     }
 
@@ -359,7 +379,7 @@ impl Connection {
     /// Records an acknowledged write, so that later requests on this connection see it.
     pub(super) fn wrote(&mut self, index: u64) {
         self.own_write = self.own_write.max(index);
-        self.read = None;
+        self.barrier = None;
     }
 
     /// Returns whether the client still has to change its password. Assumes so if the account
@@ -372,6 +392,6 @@ impl Connection {
 
     /// Returns whether the last view may be stale and the client has asked to be told.
     pub(super) fn copy_used(&self, controls: &RequestControls) -> bool {
-        controls.copy_used && self.read.as_ref().is_some_and(|(_, read)| !read.confirmed)
+        controls.copy_used && self.barrier.as_ref().is_some_and(|barrier| !barrier.confirmed)
     }
 }

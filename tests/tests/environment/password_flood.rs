@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bindery_model::password::Scheme;
 use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ClusterOptions, Node};
+use bindery_tests::process::{ClusterOptions, Node, SUFFIX};
 
 use crate::support::*;
 
@@ -99,4 +99,27 @@ fn a_flood_of_wrong_passwords_delays_nobody_else_and_fills_no_log() {
     for (hashes, policy) in cases.into_iter().take(scaled(2, 5)) {
         flood(hashes, policy);
     }
+}
+
+#[test]
+fn a_throttled_login_does_not_keep_replaced_pages_alive() {
+    const BYTES: usize = 1 << 20;
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    let (mut guesser, mut writer) = (Client::connect(node.ldap).unwrap(), Client::admin(node.ldap).unwrap());
+    // From then on, each answer takes two seconds.
+    for _ in 0..15 {
+        guesser.bind(&dn("u0"), "guess").unwrap().is(49);
+    }
+    let (large, value) = (format!("cn=large,{SUFFIX}"), "x".repeat(BYTES));
+    writer.add(&large, &[("objectClass", &["device"]), ("description", &[&value])]).unwrap().ok();
+    guesser.send_bind(&dn("u0"), "guess").unwrap();
+    std::thread::sleep(Duration::from_millis(100));
+    writer.delete(&large).unwrap().ok();
+    // Later commits free what no reader holds.
+    for number in 0..3 {
+        writer.add_person(SUFFIX, &format!("w{number}")).unwrap().ok();
+    }
+    let deferred = metric(node, "bindery_store_deferred_bytes") as usize;
+    assert!(deferred < BYTES, "{deferred}");
 }

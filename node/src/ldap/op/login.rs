@@ -67,6 +67,7 @@ pub(super) async fn log_in(
             view.settings().in_force().rehashes,
         )
     };
+    connection.release_view();
     let verdict = try_password(connection, name, target.as_ref(), proof, PasswordEvent::Login).await?;
     if let (Some(target), Proof::Password(password, _)) =
         (target.as_ref().filter(|_| rehashes && verdict.admitted), proof)

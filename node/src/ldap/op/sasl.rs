@@ -81,7 +81,7 @@ pub(super) async fn bind(
             drop(view);
             (log_in(connection, &dn, Proof::Password(password, stream), controls).await?, text(authz_id)?.to_owned())
         }
-        (_, None) => return challenge(connection, &view, mechanism, message).await,
+        (_, None) => return challenge(connection, view, mechanism, message).await,
         (_, Some(login)) => {
             drop(view);
             let signature = login.exchange.conclude(message).map_err(Answer::sasl_failed)?;
@@ -157,7 +157,7 @@ async fn act_as(connection: &mut Connection, authz_id: &str, controls: &RequestC
 /// Answers the first message of SCRAM. It must not reveal whether the account exists.
 async fn challenge(
     connection: &mut Connection,
-    view: &ReadView,
+    view: ReadView,
     mechanism: Mechanism,
     message: &[u8],
 ) -> Result<Answer, Answer> {
@@ -175,13 +175,13 @@ async fn challenge(
         (Binding::Unsupported, Mechanism::ScramSha256) => Vec::new(),
         // Otherwise somebody has removed the stronger mechanism from the list (RFC 5802 6).
         (Binding::NotOffered, Mechanism::ScramSha256)
-            if require_usable(connection, view, Mechanism::ScramSha256Plus).is_err() =>
+            if require_usable(connection, &view, Mechanism::ScramSha256Plus).is_err() =>
         {
             Vec::new()
         }
         _ => return Err(Answer::sasl_failed("SCRAM-SHA-256-PLUS is on offer, and needs a channel binding")),
     };
-    let dn = account_name(view, &first.user, mechanism)?;
+    let dn = account_name(&view, &first.user, mechanism)?;
     let passwords = view.bind_target(&dn)?.map(|target| target.passwords).unwrap_or_default();
     // The salted hash is a secret that all nodes share, so every node makes up the same salt.
     let key = Dn::parse(&dn).and_then(|dn| dn.normalize(view.schema())).map(|name| name.key()).unwrap_or_default();
@@ -193,6 +193,9 @@ async fn challenge(
     let (stored, secret) = match (stored, clear) {
         (Some((value, secret)), _) => (Some(value.clone()), secret),
         (None, Some((value, clear))) => {
+            // The hash may have to queue.
+            drop(view);
+            connection.release_view();
             (Some(value.clone()), connection.passwords().derive(clear.to_vec(), salt, CLEAR_TEXT_ITERATIONS).await?)
         }
         (None, None) => {

@@ -236,7 +236,7 @@ impl Session {
     /// Serves all complete requests in the buffer and flushes the responses.
     async fn serve_received(&mut self) -> Result<Next, End> {
         self.connection.begin();
-        // While a skipped login is repeated, the bytes of its response that the client already has.
+        // While a skipped login is repeated, how many bytes of its response have been sent.
         let mut sent_ahead = None;
         loop {
             // A client that pipelines searches can keep this loop running for ever, so discard
