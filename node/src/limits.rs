@@ -93,8 +93,9 @@ pub const DORMANT_AFTER: Duration = Duration::from_secs(5);
 /// How long a new client waits at the connection limit before it evicts any other connection. A
 /// flood thus displaces only a few, until its own connections become evictable.
 pub const EVICTION_INTERVAL: Duration = Duration::from_millis(20);
-/// A client that has left answers a write with a reset within this time, even across an ocean.
-pub const RESET_WAIT: Duration = Duration::from_millis(300);
+/// How long each probe of a client that may have left waits for a reset. It covers a round trip
+/// across an ocean.
+pub const RESET_WAIT: Duration = Duration::from_millis(150);
 /// The idle timeout of a bound connection. Pooled connections can be idle for hours.
 pub const IDLE_BOUND: Duration = Duration::from_secs(4 * 3600);
 

@@ -1,5 +1,7 @@
 //! Many new clients at once, as after the failure of another node.
 
+use std::io;
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use bindery_model::password::Scheme;
@@ -15,9 +17,9 @@ const CROWD: usize = 500;
 /// The connection limit of a node with 128 MiB.
 const LIMIT: usize = 614;
 
-fn connect(node: &Node, count: usize) -> Vec<Client> {
+fn connect(address: SocketAddr, count: usize) -> Vec<Client> {
     raise_file_limit();
-    (0..count).map(|_| Client::connect(node.ldap).unwrap()).collect()
+    (0..count).map(|_| Client::connect(address).unwrap()).collect()
 }
 
 fn log_in_all(clients: &mut [Client]) {
@@ -39,7 +41,7 @@ fn the_kernel_holds_a_crowd_until_the_node_accepts_it() {
     let table = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap();
     assert!(table.trim().parse::<usize>().unwrap() > CROWD, "the table of descriptors would have to grow");
     signal(node.pid(), Signal::STOP);
-    let mut crowd = connect(node, CROWD);
+    let mut crowd = connect(node.ldap, CROWD);
     signal(node.pid(), Signal::CONT);
     log_in_all(&mut crowd);
 }
@@ -50,11 +52,11 @@ fn a_crowd_replaces_idle_anonymous_connections_without_pauses() {
     const DORMANT_AFTER: Duration = Duration::from_secs(5);
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];
-    let (mut bound, _idle) = (login(node, "u0"), connect(node, LIMIT));
+    let (mut bound, _idle) = (login(node, "u0"), connect(node.ldap, LIMIT));
     eventually(node, |node| node.output().contains("LDAP connections are in use"));
     std::thread::sleep(DORMANT_AFTER);
     let began = Instant::now();
-    log_in_all(&mut connect(node, CROWD));
+    log_in_all(&mut connect(node.ldap, CROWD));
     assert!(began.elapsed() < EVICTION_INTERVAL * CROWD as u32, "{:?}", began.elapsed());
     has(&bound.who_am_i().unwrap(), "u0");
 }
@@ -69,7 +71,7 @@ fn scripts_behind_a_crowd_are_served_although_they_have_stopped_sending() {
     let cluster = with_slow_passwords(ClusterOptions { tls: true, ..single() }, 2);
     let node = &cluster.nodes[0];
     let secure = || Client::ldaps(node.ldaps, &cluster.certificates().join("ca.crt")).unwrap();
-    let (mut crowd, mut scripts, mut writer) = (connect(node, 60), connect(node, 3), secure());
+    let (mut crowd, mut scripts, mut writer) = (connect(node.ldap, 60), connect(node.ldap, 3), secure());
     scripts.extend([secure(), secure(), secure()]);
     for client in crowd.iter_mut().chain(&mut scripts) {
         client.send_bind(&dn("u0"), "secret").unwrap();
@@ -102,6 +104,31 @@ fn scripts_behind_a_crowd_are_served_although_they_have_stopped_sending() {
 
 #[test]
 fn the_passwords_of_a_crowd_that_has_left_are_not_hashed() {
+    assert_crowd_is_skipped(|node| node.ldap);
+}
+
+/// Like HAProxy, this balancer learns only from a failed write that its client reads no more.
+#[test]
+fn a_crowd_that_has_left_is_also_noticed_behind_a_balancer() {
+    assert_crowd_is_skipped(|node| {
+        let (listener, backend) = (TcpListener::bind("127.0.0.1:0").unwrap(), node.ldap);
+        let relay = move |mut client: TcpStream| {
+            let mut server = TcpStream::connect(backend)?;
+            io::copy(&mut client, &mut server)?;
+            server.shutdown(Shutdown::Write)?;
+            io::copy(&mut server, &mut client)
+        };
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            for client in listener.incoming().take(CROWD) {
+                std::thread::spawn(move || client.and_then(relay));
+            }
+        });
+        address
+    });
+}
+
+fn assert_crowd_is_skipped(route: impl FnOnce(&Node) -> SocketAddr) {
     let cluster = with_slow_passwords(single(), 1);
     let node = &cluster.nodes[0];
     node.admin_ok(&["config", "set", "log.access", "on"]);
@@ -111,7 +138,7 @@ fn the_passwords_of_a_crowd_that_has_left_are_not_hashed() {
         login(node, "u0");
         !logins().is_empty()
     });
-    for (mut client, says_so) in connect(node, CROWD).into_iter().zip([true, false].into_iter().cycle()) {
+    for (mut client, says_so) in connect(route(node), CROWD).into_iter().zip([true, false].into_iter().cycle()) {
         client.send_bind(&dn("u0"), "secret").unwrap();
         if says_so {
             client.send(&Request::Unbind, &[]).unwrap();

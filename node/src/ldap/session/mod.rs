@@ -20,6 +20,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::{Sleep, sleep};
 
+use self::departure::Retry;
 use super::connection::Connection;
 use super::dispatch::{self, Step};
 use super::handshake;
@@ -236,8 +237,7 @@ impl Session {
     /// Serves all complete requests in the buffer and flushes the responses.
     async fn serve_received(&mut self) -> Result<Next, End> {
         self.connection.begin();
-        // While a skipped login is repeated, how many bytes of its response have been sent.
-        let mut sent_ahead = None;
+        let mut retry = None;
         loop {
             // A client that pipelines searches can keep this loop running for ever, so discard
             // served requests here too.
@@ -270,10 +270,10 @@ impl Session {
                 self.interrupt_followers(message);
             }
             // A large request leaves the buffer, so it could not be repeated.
-            let stream = (sent_ahead.is_none() && length <= self.buffers.free_bytes).then_some(&self.stream);
+            let stream = (retry.is_none() && length <= self.buffers.free_bytes).then_some(&self.stream);
             let step = dispatch::serve(&mut self.connection, message, stream).await;
-            if let Some(bytes) = sent_ahead.take() {
-                self.connection.output.drain(..self.connection.output.len().min(bytes));
+            if let Some(Retry::ClientReads) = retry.take() {
+                departure::continue_probes(&mut self.connection.output);
             }
             self.start = end;
             self.input = buffer;
@@ -293,7 +293,7 @@ impl Session {
                 }
                 Step::Search(Started::Follower(follower)) => Box::pin(self.follow(*follower)).await?,
                 Step::Skipped(what) => {
-                    sent_ahead = Some(Box::pin(self.require_client(what.into())).await?);
+                    retry = Some(Box::pin(self.require_client(what.into())).await?);
                     self.start = begin;
                 }
                 // A client that has stopped sending may still read the earlier responses.
