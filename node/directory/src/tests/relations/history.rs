@@ -74,6 +74,27 @@ fn the_oldest_changes_go_when_the_history_is_too_large() {
 }
 
 #[test]
+fn versions_that_have_trimmed_differently_share_no_wrong_change() {
+    for order in [[0, 1], [1, 0]] {
+        let mut node = two_people();
+        let start = head(&node);
+        for fill in ["a", "b"].repeat(10) {
+            node.modify(ANN, &[(Replace, "description", &[fill])]).unwrap();
+            node.modify(BOB, &[(Replace, "description", &[&fill.repeat(50_000)])]).unwrap();
+        }
+        let whole = node.view();
+        node.set("history.mib", "1");
+        node.settle();
+        let views = [whole, node.view()];
+        assert!(views[1].history().unwrap().floor > start);
+        for view in order.map(|at| &views[at]) {
+            let parsed = view.next_parsed_change(start).unwrap().unwrap();
+            assert_eq!(parsed.at, view.next_change(start).unwrap().unwrap().0);
+        }
+    }
+}
+
+#[test]
 fn changes_expire() {
     let mut node = two_people();
     node.set("history.days", "1");
