@@ -259,6 +259,11 @@ fn administration_needs_a_certificate_or_the_password() {
     assert_eq!(run(&dump, &password), Some(0));
     // The node does not answer without TLS.
     assert_eq!(run(&["status"], &[]), Some(3));
+
+    certs(&["init", "node1"], &cluster.certificates().join("other"));
+    let foreign = as_whom("other/admin");
+    let refused = remotely(node, &[&["status"], &foreign.each_ref().map(String::as_str)[..]].concat());
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("--cert"), "{refused:?}");
 }
 
 #[test]

@@ -126,6 +126,7 @@ fn message(status: &Status) -> String {
     match (status.message(), status.code()) {
         _ if closed_without_reply(status) => {
             "the connection was closed: the node may have stopped; if it uses TLS, pass its CA certificate with --ca; \
+             if you passed --cert, the cluster's CA must have signed it (the node logs a refusal); \
              also check that this is its gRPC port (grpc.listen, 17389 by default), not its LDAP or HTTP port"
                 .to_owned()
         }

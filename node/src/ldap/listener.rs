@@ -125,7 +125,7 @@ async fn accept_loop(clients: Spawner, server: Arc<Server>, listening: Listening
                 Ok((transport, link)) => Session::new(server, transport, link, slot.is_lean),
                 Err(error) => {
                     if let Some(times) = FAILURES.due() {
-                        tracing::info!(?peer, times, "{listener}: {error}");
+                        tracing::info!(peer = peer.map(tracing::field::display), times, "{listener}: {error}");
                     }
                     return;
                 }
