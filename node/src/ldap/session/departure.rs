@@ -7,22 +7,12 @@ use bindery_wire::frame;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
+use super::probe::{PROBES, Retry};
 use super::{End, Session};
 use crate::ldap::dispatch::{self, Interruption};
 use crate::ldap::respond::Answer;
 use crate::limits;
 use crate::observe::activity::operations::Operation;
-
-/// The tag of a SEQUENCE, and the start of a length in four bytes (X.690 8.1.3.5). Any response to
-/// a bind can begin like this, so it reveals nothing about the outcome.
-const PROBES: [u8; 3] = [0x30, 0x84, 0];
-
-/// Why a skipped login is repeated.
-pub(super) enum Retry {
-    RequestsFollow,
-    /// The client has accepted the [`PROBES`].
-    ClientReads,
-}
 
 impl Session {
     /// Ends the session if nobody needs the skipped login `what`.
@@ -64,35 +54,4 @@ fn only_gives_up(mut input: &[u8]) -> bool {
         input = &input[length..];
     }
     input.is_empty()
-}
-
-/// Rewrites the header of one `response`, so that it continues the [`PROBES`].
-#[cold]
-pub(super) fn continue_probes(response: &mut Vec<u8>) {
-    let Some(first) = response.get(1) else { return };
-    let header_bytes = 2 + usize::from(first.saturating_sub(0x80));
-    let [_, length @ ..] = ((response.len() - header_bytes) as u32).to_be_bytes();
-    response.splice(..header_bytes, length);
-}
-
-#[cfg(test)]
-mod tests {
-    use bindery_wire::client::ResponseMessage;
-    use bindery_wire::{Limits, ResponseTag};
-
-    use super::*;
-    use crate::ldap::respond;
-
-    #[test]
-    fn the_probes_and_the_rest_form_the_same_response() {
-        for length in 0..300 {
-            let mut whole = Vec::new();
-            respond::result(&mut whole, 7, ResponseTag::Bind, &Answer::unwilling("x".repeat(length)));
-            let mut rest = whole.clone();
-            continue_probes(&mut rest);
-            let received = [&PROBES[..], &rest].concat();
-            let decode = |bytes| ResponseMessage::decode(bytes, &Limits::DEFAULT).unwrap();
-            assert_eq!(decode(&received), decode(&whole));
-        }
-    }
 }

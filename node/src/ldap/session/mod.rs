@@ -6,6 +6,7 @@
 
 mod departure;
 mod followers;
+mod probe;
 mod search;
 mod stop;
 
@@ -20,7 +21,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::{Sleep, sleep};
 
-use self::departure::Retry;
+use self::probe::Retry;
 use super::connection::Connection;
 use super::dispatch::{self, Step};
 use super::handshake;
@@ -273,7 +274,7 @@ impl Session {
             let stream = (retry.is_none() && length <= self.buffers.free_bytes).then_some(&self.stream);
             let step = dispatch::serve(&mut self.connection, message, stream).await;
             if let Some(Retry::ClientReads) = retry.take() {
-                departure::continue_probes(&mut self.connection.output);
+                probe::continue_probes(&mut self.connection.output);
             }
             self.start = end;
             self.input = buffer;
