@@ -27,6 +27,7 @@ use std::sync::Arc;
 
 pub use merge::{Merge, MergeMode, Merged, Verdict};
 pub use registry::Added;
+pub use text::slapd_keyword;
 
 use crate::matching_rule::MatchingRule;
 use crate::syntax::Syntax;

@@ -116,15 +116,28 @@ fn strip_index(value: &str) -> &str {
     }
 }
 
+/// Returns the usual spelling of a lowercase `word` with which slapd introduces a definition.
+pub fn slapd_keyword(word: &str) -> Option<&'static str> {
+    Some(match word {
+        // slapd accepts the typo, and its own dsee.schema has it.
+        "attributetype" | "attributetypes" | "attributeype" => "attributetype",
+        "objectclass" | "objectclasses" => "objectclass",
+        "objectidentifier" => "objectidentifier",
+        "ldapsyntax" | "ldapsyntaxes" => "ldapsyntax",
+        "ditcontentrule" | "ditcontentrules" => "ditcontentrule",
+        _ => return None,
+    })
+}
+
 /// Returns the kind of definition that a `.schema` directive introduces.
 fn directive(word: &str) -> Option<PieceKind> {
-    Some(match word.to_ascii_lowercase().as_str() {
-        // slapd accepts the typo, and its own dsee.schema has it.
-        "attributetype" | "attributetypes" | "attributeype" => PieceKind::AttributeType,
-        "objectclass" | "objectclasses" => PieceKind::ObjectClass,
+    let word = word.to_ascii_lowercase();
+    Some(match slapd_keyword(&word).unwrap_or(&word) {
+        "attributetype" => PieceKind::AttributeType,
+        "objectclass" => PieceKind::ObjectClass,
         "objectidentifier" => PieceKind::ObjectIdentifier,
-        "ldapsyntax" | "ldapsyntaxes" => PieceKind::Syntax,
-        "ditcontentrule" | "ditcontentrules" => PieceKind::Other("DIT content rule"),
+        "ldapsyntax" => PieceKind::Syntax,
+        "ditcontentrule" => PieceKind::Other("DIT content rule"),
         "ditstructurerule" | "ditstructurerules" => PieceKind::Other("DIT structure rule"),
         "nameform" | "nameforms" => PieceKind::Other("name form"),
         "matchingrule" | "matchingrules" => PieceKind::Other("matching rule"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bindery_ctl::output::counted;
-use bindery_model::schema::{Merge, MergeMode, Merged, Schema, Verdict};
+use bindery_model::schema::{Merge, MergeMode, Merged, Schema, Verdict, slapd_keyword};
 
 use super::directives::{Directive, Origin};
 use super::report::Notes;
@@ -14,15 +14,7 @@ const OPENLDAP_ARC: &str = "1.3.6.1.4.1.4203.";
 
 /// Returns the schema file keyword for a definition, or `None` for any other directive.
 pub fn keyword(directive: &Directive) -> Option<&'static str> {
-    Some(match directive.key().as_str() {
-        // The typo is from slapd's dsee.schema.
-        "attributetype" | "attributetypes" | "attributeype" => "attributetype",
-        "objectclass" | "objectclasses" => "objectclass",
-        "objectidentifier" => "objectidentifier",
-        "ldapsyntax" | "ldapsyntaxes" => "ldapsyntax",
-        "ditcontentrule" | "ditcontentrules" => "ditcontentrule",
-        _ => return None,
-    })
+    slapd_keyword(&directive.key())
 }
 
 /// Returns whether a definition is built into slapd. Users sometimes add their own definitions to
