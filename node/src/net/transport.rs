@@ -31,20 +31,20 @@ impl Transport {
 
     /// Returns whether the client has closed its side, even if unread input remains.
     pub fn is_closed(&self) -> bool {
-        match self {
-            Transport::Tcp(stream) => is_closed(stream.ready(Interest::READABLE)),
-            Transport::Unix(stream) => is_closed(stream.ready(Interest::READABLE)),
-            Transport::Tls(stream) => is_closed(stream.get_ref().0.ready(Interest::READABLE)),
-        }
+        is_closed(self.ready(Interest::READABLE))
     }
 
     /// Waits until the socket has an error, such as a reset.
     pub async fn failed(&self) {
-        let _ = match self {
-            Transport::Tcp(stream) => stream.ready(Interest::ERROR).await,
-            Transport::Unix(stream) => stream.ready(Interest::ERROR).await,
-            Transport::Tls(stream) => stream.get_ref().0.ready(Interest::ERROR).await,
-        };
+        let _ = self.ready(Interest::ERROR).await;
+    }
+
+    async fn ready(&self, interest: Interest) -> io::Result<Ready> {
+        match self {
+            Transport::Tcp(stream) => stream.ready(interest).await,
+            Transport::Unix(stream) => stream.ready(interest).await,
+            Transport::Tls(stream) => stream.get_ref().0.ready(interest).await,
+        }
     }
 
     /// Makes the calling runtime watch the socket instead of its present one. After a failure,

@@ -64,6 +64,11 @@ pub fn message_size(buffer: &[u8], max_bytes: usize) -> Result<Option<usize>, Fr
     }
 }
 
+/// Returns the size of the tag and the length of a well-formed message.
+pub fn header_size(message: &[u8]) -> Option<usize> {
+    message.get(1).map(|first| 2 + usize::from(first.saturating_sub(0x80)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,5 +1,7 @@
 //! Begins a response before its outcome is known, to learn whether the client still reads.
 
+use bindery_wire::frame;
+
 /// The tag of a SEQUENCE, and the start of a length in four bytes (X.690 8.1.3.5). Any response to
 /// a bind can begin like this, so it reveals nothing about the outcome.
 pub(super) const PROBES: [u8; 3] = [0x30, 0x84, 0];
@@ -14,8 +16,7 @@ pub(super) enum Retry {
 /// Rewrites the header of one `response`, so that it continues the [`PROBES`].
 #[cold]
 pub(super) fn continue_probes(response: &mut Vec<u8>) {
-    let Some(first) = response.get(1) else { return };
-    let header_bytes = 2 + usize::from(first.saturating_sub(0x80));
+    let Some(header_bytes) = frame::header_size(response) else { return };
     let [_, length @ ..] = ((response.len() - header_bytes) as u32).to_be_bytes();
     response.splice(..header_bytes, length);
 }
