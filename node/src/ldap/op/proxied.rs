@@ -30,11 +30,11 @@ pub async fn assume(
 
 /// Fails unless the client may still act as the `others` of a transaction, which may be minutes
 /// old. Each comes with a message id.
-pub(super) async fn confirm(connection: &mut Connection, others: &[(i32, Identity)]) -> Result<(), Failure> {
-    if others.is_empty() {
-        return Ok(());
-    }
-    let view = connection.catch_up().await.map_err(|answer| (None, answer))?;
+pub(super) async fn confirm(
+    connection: &Connection,
+    view: &ReadView,
+    others: &[(i32, Identity)],
+) -> Result<(), Failure> {
     for (id, other) in others {
         // The rules cannot be tested on an account that has been deleted.
         let active = view.require_active(other, || connection.server.accounts.now_us());

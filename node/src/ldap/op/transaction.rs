@@ -57,7 +57,10 @@ pub(super) async fn end(connection: &mut Connection, value: Option<&[u8]>) -> Re
 /// Returns the message ids and the encoded response controls of the updates that have any.
 async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i32, Vec<u8>)>, Failure> {
     let collected = open.end()?;
-    proxied::confirm(connection, &collected.proxied).await?;
+    if !collected.proxied.is_empty() || connection.must_confirm_account() {
+        let view = connection.catch_up().await.map_err(|answer| (None, answer))?;
+        proxied::confirm(connection, &view, &collected.proxied).await?;
+    }
     let (ids, updates): (Vec<i32>, Vec<Command>) = collected.commands.into_iter().unzip();
     let command = Command::new(&connection.identity, Operation::Transaction(command::Transaction { updates }));
     let (reply, index) =
@@ -81,9 +84,6 @@ async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i
 
 /// Returns the whole reply, which also says which update was refused, and its log index.
 async fn replicate(connection: &mut Connection, command: Command) -> Result<(Reply, u64), Answer> {
-    if connection.must_confirm_account() {
-        connection.catch_up().await?;
-    }
     let command = sign(connection, command)?;
     let writes = &connection.server.writes;
     writes.require_free_space(&command)?;
