@@ -42,6 +42,14 @@ pub const PASS_THROUGH_TIMEOUT: Duration = Duration::from_secs(4);
 /// bytes, in every copy and on every node, and one message could hold eight million empty values.
 pub const VALUES_PER_REQUEST: usize = 400_000;
 
+/// The writes of one connection that are proposed at once. More would hardly lower their share of
+/// a sync, and other clients' writes wait behind them. See `ldap::chain`.
+pub const CHAIN_WRITES: usize = 32;
+/// The writes that all chains of a node hold after their first ones, and the largest such request.
+/// No memory budget covers them, so both are small. A person without a photo fits.
+pub const CHAINED_WRITES: usize = 4 * CHAIN_WRITES;
+pub const CHAINED_BYTES: usize = READ_BUFFER_BYTES;
+
 /// The maximum number of LDAP connections. Each costs a task, a socket and its buffers
 /// ([`SHORT_BUFFER_BYTES`] when idle).
 pub const CONNECTIONS: usize = 65_536;
@@ -70,6 +78,9 @@ pub const LARGE_MESSAGE_BYTES_PER_SECOND: usize = 64 << 10;
 /// Responses are buffered up to this size, at which the system call is cheap compared with filling
 /// the buffer.
 pub const WRITE_BUFFER_BYTES: usize = 64 << 10;
+/// After this long, buffered responses no longer wait for those of requests that came with them.
+/// It is far below any client's timeout, and far above the cost of a system call.
+pub const RESPONSE_HOLD: Duration = Duration::from_millis(50);
 /// A client that does not read its buffered responses within this time is disconnected.
 pub const WRITE_STALL: Duration = Duration::from_secs(120);
 /// The timeout for sending the TLS `close_notify` alert.

@@ -31,7 +31,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 const MESSAGE_BYTES: usize = 64 << 20;
 
 /// The final result of an operation.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outcome {
     pub code: u32,
     pub matched_dn: String,
@@ -248,6 +248,8 @@ pub struct Client {
     next_id: i32,
     /// The controls that are attached to every request.
     asks: Vec<Asked>,
+    /// The requests that [`Client::send_together`] has collected.
+    held: Option<Vec<u8>>,
 }
 
 impl Client {
@@ -256,7 +258,7 @@ impl Client {
         let stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
         stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
         stream.set_nodelay(true)?;
-        Ok(Client { stream, tls: None, input: Vec::new(), next_id: 1, asks: Vec::new() })
+        Ok(Client { stream, tls: None, input: Vec::new(), next_id: 1, asks: Vec::new(), held: None })
     }
 
     /// Attaches the valueless control `oid` to every request.
@@ -345,8 +347,31 @@ impl Client {
         let mut bytes = Vec::new();
         let controls: Vec<Control<'_>> = controls.iter().copied().chain(self.asks.iter().map(Asked::control)).collect();
         write_request(&mut bytes, id, request, &controls);
-        self.send_raw(&bytes)?;
+        match &mut self.held {
+            Some(held) => held.extend(bytes),
+            None => self.send_raw(&bytes)?,
+        }
         Ok(id)
+    }
+
+    /// Sends the requests of `work` in one write, and returns their message ids. The outcomes
+    /// that `work` sees are placeholders.
+    pub fn send_together(&mut self, work: impl FnOnce(&mut Client)) -> io::Result<std::ops::Range<i32>> {
+        let first = self.next_id;
+        self.held = Some(Vec::new());
+        work(self);
+        let bytes = self.held.take().unwrap_or_default();
+        self.send_raw(&bytes)?;
+        Ok(first..self.next_id)
+    }
+
+    /// Works like [`Client::send_together`], and waits for the results.
+    pub fn together(&mut self, work: impl FnOnce(&mut Client)) -> io::Result<Vec<Outcome>> {
+        self.send_together(work)?.map(|id| self.receive_outcome(id)).collect()
+    }
+
+    fn outcome_unless_held(&mut self, id: i32) -> io::Result<Outcome> {
+        if self.held.is_some() { Ok(Outcome::default()) } else { self.receive_outcome(id) }
     }
 
     /// Receives one complete message. Fails at the end of the stream.
@@ -384,13 +409,13 @@ impl Client {
     /// Sends a request and waits for its result.
     pub fn operate(&mut self, request: &Request<'_>, controls: &[Control<'_>]) -> io::Result<Outcome> {
         let id = self.send(request, controls)?;
-        self.receive_outcome(id)
+        self.outcome_unless_held(id)
     }
 
     /// Performs a simple bind.
     pub fn bind(&mut self, dn: &str, password: &str) -> io::Result<Outcome> {
         let id = self.send_bind(dn, password)?;
-        self.receive_outcome(id)
+        self.outcome_unless_held(id)
     }
 
     /// Takes one step of a SASL bind.

@@ -85,6 +85,25 @@ fn every_acknowledgement_follows_a_sync_of_the_log() {
 }
 
 #[test]
+fn pipelined_writes_share_their_syncs() {
+    if !traceable("pipelined_writes_share_their_syncs") {
+        return;
+    }
+    let (mut cluster, traces) = traced(1, "");
+    let mut client = Client::admin(cluster.nodes[0].ldap).expect("a ready node");
+    client.add_suffix().expect("a connection").ok();
+    let count = 600;
+    let outcomes = client.together(|client| (0..count).for_each(|n| drop(client.add_person(SUFFIX, &format!("u{n}")))));
+    assert!(outcomes.expect("a connection").iter().all(|outcome| outcome.code == 0));
+    let pid = cluster.nodes[0].pid();
+    cluster.nodes[0].kill();
+    let calls = trace::read(&traces[0], pid);
+    let syncs = calls.len() - without_syncs(&calls, is_entries).len();
+    println!("{syncs} syncs for {count} writes");
+    assert!((1..count / 3).contains(&syncs));
+}
+
+#[test]
 fn every_granted_vote_follows_its_sync() {
     if !traceable("every_granted_vote_follows_its_sync") {
         return;

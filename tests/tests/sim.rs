@@ -212,3 +212,8 @@ fn a_read_without_a_barrier_is_found() {
 fn a_read_that_shows_more_than_was_confirmed_is_found() {
     finds(Flaw::ShowsMore, &["linearizability"]);
 }
+
+#[test]
+fn a_write_that_overtakes_its_predecessor_is_found() {
+    finds(Flaw::LooseChains, &["chain order"]);
+}

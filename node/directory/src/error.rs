@@ -65,7 +65,8 @@ pub enum OpErrorKind {
     /// The command was not applied, because its timestamp is too far ahead of the directory's
     /// time.
     ClockAhead = 27,
-    /// The command must wait for background work. The node proposes it again.
+    /// The command must wait for background work, or for its predecessor. The node proposes it
+    /// again.
     Deferred = 28,
 }
 

@@ -44,7 +44,7 @@ pub use access::{Identity, Peer};
 pub use bindery_store::TreeDigest;
 pub use change::context::CLOCK_JUMP_MAX_US;
 pub use change::op;
-pub use command::{LOCKS_LEVEL, PROTOCOL_LEVEL};
+pub use command::{CHAINS_LEVEL, LOCKS_LEVEL, PROTOCOL_LEVEL};
 pub use directory::{Directory, DirectoryOptions, SnapshotWriter};
 pub use error::{BundleError, DirectoryError, OpError, OpErrorKind};
 pub use pace::yield_cpu;

@@ -62,7 +62,7 @@ pub struct Connection {
     own_write: u64,
     barrier: Option<Barrier>,
     /// When the current request was received, or the previous one was answered.
-    began: Instant,
+    pub(super) began: Instant,
     open: OpenConnection,
 }
 

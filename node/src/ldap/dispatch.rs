@@ -186,13 +186,8 @@ async fn admit_long_search<'a>(
 
 /// A write after its early checks.
 pub struct PreparedWrite {
-    id: i32,
-    tag: ResponseTag,
-    controls: RequestControls,
-    command: Result<Command, Answer>,
-    dn: Vec<u8>,
-    /// The text for the access log, if that is on.
-    what: Option<String>,
+    pub(super) command: Result<Command, Answer>,
+    pub(super) pending: Pending,
 }
 
 impl PreparedWrite {
@@ -203,18 +198,42 @@ impl PreparedWrite {
         controls: RequestControls,
         command: Result<Command, Answer>,
     ) -> Step {
-        let what =
-            connection.server.activity.logs(Operation::answered_by(tag)).then(|| activity::describe(&message.request));
-        let dn = advice::target(&message.request).to_vec();
-        Step::Write(Box::new(PreparedWrite { id: message.id, tag, controls, command, dn, what }))
+        Step::Write(Box::new(PreparedWrite { command, pending: Pending::new(connection, message, tag, controls) }))
     }
 
     /// Replicates the command and appends the response.
     pub async fn finish(self, connection: &mut Connection) {
         let answer = match self.command {
-            Ok(command) => op::write::submit(connection, self.id, command, &self.controls).await,
+            Ok(command) => op::write::submit(connection, self.pending.id, command, &self.pending.controls).await,
             Err(answer) => answer,
         };
+        self.pending.respond(connection, answer);
+    }
+}
+
+/// What the response to a write needs from its request.
+pub(super) struct Pending {
+    id: i32,
+    tag: ResponseTag,
+    pub(super) controls: RequestControls,
+    dn: Vec<u8>,
+    /// The text for the access log, if that is on.
+    what: Option<String>,
+}
+
+impl Pending {
+    pub(super) fn new(
+        connection: &Connection,
+        message: &RequestMessage<'_>,
+        tag: ResponseTag,
+        controls: RequestControls,
+    ) -> Pending {
+        let what =
+            connection.server.activity.logs(Operation::answered_by(tag)).then(|| activity::describe(&message.request));
+        Pending { id: message.id, tag, controls, dn: advice::target(&message.request).to_vec(), what }
+    }
+
+    pub(super) fn respond(self, connection: &mut Connection, answer: Answer) {
         let answer = advice::for_target(connection, &self.dn, answer);
         op::write::note_outcome(connection, self.id, &self.controls, &answer);
         conclude(connection, self.id, self.tag, &self.controls, &answer, || self.what.unwrap_or_default());

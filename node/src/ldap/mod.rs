@@ -7,6 +7,7 @@
 //! * `session` reads whole messages from the socket and writes the responses.
 //! * `dispatch` decodes a message, and checks it with `link` and `controls`.
 //! * `op` runs the operation. It uses `convert` for filters and `accounts` for password policies.
+//! * `chain` replicates writes that have arrived together.
 //! * `respond` chooses the result code and encodes the response. `advice` completes refusals.
 //!
 //! `connection` holds the state of one client, and `server` the state that all clients share.
@@ -16,6 +17,7 @@
 
 mod accounts;
 mod advice;
+mod chain;
 mod connection;
 mod controls;
 mod convert;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bindery_model::password::Scheme;
 use bindery_raft::Clock;
+use tokio::sync::Semaphore;
 
 use super::accounts::Accounts;
 use super::held::Held;
@@ -15,6 +16,7 @@ use super::pass_through::PassThrough;
 use super::slots::{Capacity, Slots};
 use super::unsent::Unsent;
 use crate::host::queue::Queue;
+use crate::limits;
 use crate::observe::activity::Activity;
 use crate::password::Passwords;
 use crate::replica::read::Reads;
@@ -57,6 +59,8 @@ pub struct Server {
     pub(super) large: LargeMessages,
     pub(super) unsent: Unsent,
     pub(super) held: Arc<Held>,
+    /// One permit for each write that follows another in a chain.
+    pub(super) chained: Semaphore,
     pub(super) long_searches: LongSearches,
     pub(super) pass_through: Option<PassThrough>,
     pub(super) tls: Option<Arc<LdapTls>>,
@@ -84,6 +88,7 @@ impl Server {
             unsent: Unsent::new(parts.unsent_bytes),
             idle: IdleConnections::default(),
             held: Held::new(parts.held_bytes),
+            chained: Semaphore::new(limits::CHAINED_WRITES),
             long_searches: LongSearches::new(parts.long_search_bytes),
             pass_through: parts.pass_through,
             tls,

@@ -12,6 +12,7 @@ use bindery_directory::command::{Command, Done, Once, Reply};
 use bindery_directory::op::session_open;
 use bindery_directory::{OpError, OpErrorKind};
 use bindery_raft::{Cluster, ProposeError, Proposed, Randomness};
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
@@ -84,7 +85,7 @@ impl Session {
         self.last += 1;
         self.in_flight.insert(self.last);
         let answered = self.in_flight.first().map_or(0, |first| first - 1);
-        Some(Once { session: self.id, sequence: self.last, answered })
+        Some(Once { session: self.id, sequence: self.last, answered, follows: false })
     }
 
     /// Records that the caller no longer waits for this command's reply.
@@ -124,6 +125,13 @@ impl Shared {
     fn ticket(&self) -> Option<Ticket<'_>> {
         let once = self.session.lock().number()?;
         Some(Ticket { shared: self, once })
+    }
+
+    /// Allocates `count` numbers, each following the one before, or none in a closed session.
+    fn chain(&self, count: usize) -> Vec<Ticket<'_>> {
+        let mut session = self.session.lock();
+        let numbers = (0..count).map_while(|at| Some(Once { follows: at > 0, ..session.number()? }));
+        numbers.map(|once| Ticket { shared: self, once }).collect()
     }
 
     /// Opens a session unless one is open. The command is idempotent, so retrying is always safe.
@@ -217,43 +225,70 @@ impl Writes {
                 continue;
             };
             let payload = ticket.once.number(unnumbered);
-            let mut is_applied = false;
-            let Proposed { position, reply, repeated } = loop {
-                let proposed = match self.propose(payload.clone(), deadline).await {
-                    Err(ProposeError::NotApplied { why }) if is_applied => return Err(ProposeError::Unknown { why }),
-                    proposed => proposed?,
-                };
-                // An empty reply means that a fetched snapshot already contained the entry.
-                // Proposing it again returns the reply that the directory has stored.
-                if !proposed.reply.is_empty() {
-                    break Proposed { repeated: proposed.repeated || is_applied, ..proposed };
-                }
-                is_applied = true;
-                tokio::time::sleep(RETRY_DELAY).await;
-            };
-            let reply = Reply::from_bytes(&reply);
+            let (reply, index) = self.attempt(payload.clone(), deadline).await?;
             let (kind, why) = match &reply {
-                Reply::Refused { error, .. } => (error.kind, error.diagnostic.clone()),
-                Reply::Done(_) => return Ok((reply, position.index)),
+                Reply::Refused { error, .. } if reply.is_undecided() => (error.kind, error.diagnostic.clone()),
+                _ => return Ok((reply, index)),
             };
             match kind {
-                // An earlier attempt may have been applied, and its reply since discarded.
-                OpErrorKind::SessionGone if repeated => return Err(ProposeError::Unknown { why }),
                 OpErrorKind::SessionGone => self.shared.session.lock().close(ticket.once.session),
                 OpErrorKind::ClockAhead if self.shared.clock_refused.load(Ordering::Relaxed) => {
                     return Err(ProposeError::NotApplied { why });
                 }
-                // Retry, because the leader accepts the jump if the other clocks agree.
-                OpErrorKind::ClockAhead => {}
                 // Each attempt is a log entry, and the background work takes many of them.
                 OpErrorKind::Deferred => tokio::time::sleep(4 * RETRY_DELAY).await,
-                _ => return Ok((reply, position.index)),
+                // The leader accepts a jump of its clock if the other clocks agree.
+                _ => {}
             }
             if Instant::now() + RETRY_DELAY >= give_up {
                 return Err(ProposeError::NotApplied { why });
             }
             tokio::time::sleep(RETRY_DELAY).await;
             unnumbered = payload[..length].to_vec();
+        }
+    }
+
+    /// Proposes encoded commands at once, so that they share a sync. They take effect in order,
+    /// provided that the cluster has `CHAINS_LEVEL`.
+    ///
+    /// Returns the outcomes of the first commands, and normally of all. The others will never take
+    /// effect, so the caller may propose them again.
+    pub async fn write_chain(
+        &self,
+        commands: Vec<Vec<u8>>,
+        deadline: Instant,
+    ) -> Vec<Result<(Reply, u64), ProposeError>> {
+        // All tickets live to the end, because apply needs the saved reply of each predecessor.
+        let tickets = self.shared.chain(commands.len());
+        let attempts =
+            tickets.iter().zip(commands).map(|(own, command)| self.attempt(own.once.number(command), deadline));
+        let outcomes = join_all(attempts).await.into_iter();
+        outcomes.take_while(|outcome| !outcome.as_ref().is_ok_and(|(reply, _)| reply.is_undecided())).collect()
+    }
+
+    /// Returns the reply to a numbered command, and its log index. If that reply is undecided, no
+    /// copy of the command has taken effect, or ever will.
+    async fn attempt(&self, payload: bytes::Bytes, deadline: Instant) -> Result<(Reply, u64), ProposeError> {
+        let mut is_applied = false;
+        let Proposed { position, reply, repeated } = loop {
+            let proposed = match self.propose(payload.clone(), deadline).await {
+                Err(ProposeError::NotApplied { why }) if is_applied => return Err(ProposeError::Unknown { why }),
+                proposed => proposed?,
+            };
+            // An empty reply means that a fetched snapshot already contained the entry.
+            // Proposing it again returns the reply that the directory has stored.
+            if !proposed.reply.is_empty() {
+                break Proposed { repeated: proposed.repeated || is_applied, ..proposed };
+            }
+            is_applied = true;
+            tokio::time::sleep(RETRY_DELAY).await;
+        };
+        match Reply::from_bytes(&reply) {
+            // An earlier copy may have been applied, and its reply since discarded.
+            Reply::Refused { error, .. } if repeated && error.kind == OpErrorKind::SessionGone => {
+                Err(ProposeError::Unknown { why: error.diagnostic })
+            }
+            reply => Ok((reply, position.index)),
         }
     }
 }

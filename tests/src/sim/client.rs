@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bindery_directory::command::{ChangeKind, Command, FEATURE_LEVEL, FeatureRaise, Operation, Reply};
+use bindery_directory::command::{
+    CHAINS_LEVEL, COMMAND_BYTES_MAX, ChangeKind, Command, FEATURE_LEVEL, FeatureRaise, Operation, Reply,
+};
 use bindery_directory::index::config::DEFAULT_INDEXES;
 use bindery_directory::op::add::{self, AddRequest};
 use bindery_directory::op::bootstrap::{self, BootstrapRequest};
@@ -75,7 +77,7 @@ impl Client {
             let level = self.directory.feature_level() + 1;
             let command = if view.settings().is_bootstrapped() {
                 add(&view, SUFFIX, &context)
-            } else if level <= FEATURE_LEVEL {
+            } else if level <= FEATURE_LEVEL && (level < CHAINS_LEVEL || self.node.flaw != Flaw::LooseChains) {
                 configure::prepare(&Identity::Admin, Operation::FeatureRaise(FeatureRaise { level }))
             } else {
                 founding()
@@ -108,7 +110,11 @@ impl Client {
                     Some(_) if rng.below(8) == 0 => Action::Add,
                     Some(_) => Action::Increment,
                 };
-                self.write(&view, &dn, action, &mut rng).await;
+                if rng.below(4) == 0 {
+                    self.write_chain(&view, &dn, [action, Action::Increment, Action::Increment], &mut rng).await;
+                } else {
+                    self.write(&view, &dn, action, &mut rng).await;
+                }
             } else if !own.is_empty() && rng.below(6) == 0 {
                 let dn = own.swap_remove(rng.below(own.len() as u64) as usize);
                 self.write(&view, &dn, Action::Delete, &mut rng).await;
@@ -123,17 +129,45 @@ impl Client {
 
     async fn write(&self, view: &ReadView, dn: &str, action: Action, rng: &mut Rng) -> Outcome {
         let _unanswered = Unanswered::new(&self.node);
-        let id = self.node.history.invoked(dn, action);
-        let unnumbered = match command(view, dn, action, id, rng).and_then(|command| command.to_unnumbered()) {
-            Ok(unnumbered) => unnumbered,
-            Err(_) if self.node.disk.lock().has_failed() => return Outcome::NotApplied,
-            Err(error) if is_unreadable(&error) && self.node.rotten.load(Ordering::Relaxed) => {
-                return Outcome::NotApplied;
-            }
+        let id = self.node.history.invoked(dn, action, None);
+        let Some(command) = self.encode(view, dn, action, id, rng) else { return Outcome::NotApplied };
+        self.returned(dn, id, self.writes.write_encoded(command, Instant::now() + DEADLINE).await)
+    }
+
+    async fn write_chain(&self, view: &ReadView, dn: &str, actions: [Action; 3], rng: &mut Rng) {
+        let _unanswered = Unanswered::new(&self.node);
+        let (mut ids, mut commands) = (Vec::new(), Vec::new());
+        for action in actions {
+            let id = self.node.history.invoked(dn, action, ids.last().copied());
+            let Some(command) = self.encode(view, dn, action, id, rng) else { return };
+            ids.push(id);
+            commands.push(command);
+        }
+        if rng.below(8) == 0 {
+            // Faults rarely part commands that travel together, so make Raft refuse one.
+            let mut oversized = vec![0; COMMAND_BYTES_MAX + 100];
+            // Numbering it must not copy it.
+            oversized.truncate(COMMAND_BYTES_MAX);
+            commands[rng.below(2) as usize] = oversized;
+        }
+        let mut results = self.writes.write_chain(commands, Instant::now() + DEADLINE).await.into_iter();
+        for id in ids {
+            self.returned(dn, id, results.next().unwrap_or(Err(ProposeError::NotApplied { why: String::new() })));
+        }
+    }
+
+    /// Returns the marked command, or `None` if an injected fault makes the store unreadable.
+    fn encode(&self, view: &ReadView, dn: &str, action: Action, id: Id, rng: &mut Rng) -> Option<Vec<u8>> {
+        match command(view, dn, action, id, rng).and_then(|command| command.to_unnumbered()) {
+            Ok(unnumbered) => Some([&unnumbered[..], &mark(id)].concat()),
+            Err(_) if self.node.disk.lock().has_failed() => None,
+            Err(error) if is_unreadable(&error) && self.node.rotten.load(Ordering::Relaxed) => None,
             Err(error) => panic!("{dn} {action:?}: {error}"),
-        };
-        let marked = [&unnumbered[..], &mark(id)].concat();
-        let outcome = match self.writes.write_encoded(marked, Instant::now() + DEADLINE).await {
+        }
+    }
+
+    fn returned(&self, dn: &str, id: Id, result: Result<(Reply, u64), ProposeError>) -> Outcome {
+        let outcome = match result {
             Ok((Reply::Done(_), index)) => Outcome::Done(index),
             Ok((Reply::Refused { .. }, index)) => Outcome::Refused(index),
             Err(ProposeError::NotApplied { .. }) => Outcome::NotApplied,

@@ -511,7 +511,12 @@ impl Flaw {
         match self {
             Flaw::LostSync => Some(|file| !is_meta(file)),
             Flaw::ForgottenVote => Some(is_meta),
-            Flaw::None | Flaw::ReadsWithoutBarrier | Flaw::ShowsMore | Flaw::LongLease | Flaw::TrustedDisk => None,
+            Flaw::None
+            | Flaw::ReadsWithoutBarrier
+            | Flaw::ShowsMore
+            | Flaw::LongLease
+            | Flaw::TrustedDisk
+            | Flaw::LooseChains => None,
         }
     }
 }

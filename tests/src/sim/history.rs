@@ -48,6 +48,8 @@ pub struct Operation {
     pub id: Id,
     pub dn: String,
     pub action: Action,
+    /// The operation before it in a chain.
+    pub follows: Option<Id>,
     /// The highest log index that any client had observed when the operation began.
     pub floor: u64,
     /// `None` until the client receives a result.
@@ -226,7 +228,8 @@ fn marked(payload: &[u8]) -> Option<Id> {
 /// Returns whether the directory evaluated the command. If not, the node proposes it again, unless
 /// an earlier attempt was evaluated.
 fn is_decided(reply: &Reply) -> bool {
-    !matches!(reply, Reply::Refused { error, .. } if matches!(error.kind, OpErrorKind::SessionGone | OpErrorKind::ClockAhead))
+    use OpErrorKind::{ClockAhead, Deferred, SessionGone};
+    !matches!(reply, Reply::Refused { error, .. } if matches!(error.kind, SessionGone | ClockAhead | Deferred))
 }
 
 impl History {
@@ -339,11 +342,19 @@ impl History {
     }
 
     /// Records the start of an operation.
-    pub fn invoked(&self, dn: &str, action: Action) -> Id {
+    pub fn invoked(&self, dn: &str, action: Action, follows: Option<Id>) -> Id {
         let past = &mut self.state.lock().past;
         let id = past.operations.len() as Id + 1;
         let floor = past.floor;
-        past.operations.push(Operation { id, dn: dn.to_owned(), action, floor, outcome: None, committed: None });
+        past.operations.push(Operation {
+            id,
+            dn: dn.to_owned(),
+            action,
+            follows,
+            floor,
+            outcome: None,
+            committed: None,
+        });
         id
     }
 

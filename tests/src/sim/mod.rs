@@ -33,6 +33,8 @@ pub enum Flaw {
     LongLease,
     /// Nodes trust their disks, even after a rollback.
     TrustedDisk,
+    /// Nodes propose chains below the feature level that keeps their order.
+    LooseChains,
 }
 
 /// The parameters of a simulation.
@@ -47,7 +49,7 @@ pub struct Plan {
     pub flaw: Flaw,
 }
 
-const FLAWS: [(Flaw, &str); 7] = [
+const FLAWS: [(Flaw, &str); 8] = [
     (Flaw::None, "none"),
     (Flaw::LostSync, "lost-sync"),
     (Flaw::ForgottenVote, "forgotten-vote"),
@@ -55,6 +57,7 @@ const FLAWS: [(Flaw, &str); 7] = [
     (Flaw::ShowsMore, "shows-more"),
     (Flaw::LongLease, "long-lease"),
     (Flaw::TrustedDisk, "trusted-disk"),
+    (Flaw::LooseChains, "loose-chains"),
 ];
 
 impl fmt::Display for Plan {

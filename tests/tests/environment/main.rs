@@ -8,6 +8,7 @@ mod hung_disk;
 mod loads;
 mod password_flood;
 mod peers;
+mod pipelined;
 mod raft_log;
 mod reactors;
 mod startup;

@@ -22,7 +22,7 @@ use crate::change::op::schema_change;
 use crate::change::op::session_open;
 use crate::change::op::upkeep;
 use crate::change::op::verify;
-use crate::command::{Body, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, Stamp};
+use crate::command::{Body, CHAINS_LEVEL, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, Stamp};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::state::digest;
 use crate::tree::out_of_line::WORKING_COPIES;
@@ -168,6 +168,9 @@ impl Batch {
     }
 
     fn decide(&mut self, position: LogPosition, stamp: &Stamp, command: Command) -> Result<Decided, Stop> {
+        if let Some(once) = command.once.filter(|once| once.follows && self.state.feature_level >= CHAINS_LEVEL) {
+            self.state.sessions.require_predecessor(&once)?;
+        }
         if command.level == 0 || command.level > self.state.feature_level {
             return Err(OpError::new(
                 OpErrorKind::UnwillingToPerform,

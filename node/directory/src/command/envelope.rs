@@ -19,12 +19,14 @@ pub const ENTRIES_MAX: usize = 1000;
 pub const COMMAND_BYTES_MAX: usize = 20 << 20;
 /// The highest feature level that this release can apply. Each command states the level that it
 /// needs, and every node refuses it while the replicated level is lower.
-pub const FEATURE_LEVEL: u32 = 7;
+pub const FEATURE_LEVEL: u32 = 8;
 /// The feature level from which apply knows transactions, the controls of writes, and all of
 /// slapd's access rules.
 pub const PROTOCOL_LEVEL: u32 = 4;
 /// The feature level from which apply refuses locked accounts. It also corrects a few results.
 pub const LOCKS_LEVEL: u32 = 6;
+/// The feature level from which apply honours [`Once::follows`].
+pub const CHAINS_LEVEL: u32 = 8;
 
 /// A change to the directory.
 #[derive(Clone, PartialEq, Message)]
@@ -102,6 +104,10 @@ pub struct Once {
     /// The node no longer needs the results up to this sequence number.
     #[prost(uint64, tag = "3")]
     pub answered: u64,
+    /// Defer the command unless the one with the previous number is complete. A node can thus
+    /// propose both at once, although the log may lose or reorder them.
+    #[prost(bool, tag = "4")]
+    pub follows: bool,
 }
 
 /// The encoded form of an [`Identity`].
@@ -146,8 +152,8 @@ impl Requester {
     }
 }
 
-/// The largest encoding of a [`Once`] field: a tag, a length and three tagged varints.
-const ONCE_BYTES_MAX: usize = 2 + 3 * 11;
+/// The largest encoding of a [`Once`] field: a tag, a length, three tagged varints and a flag.
+const ONCE_BYTES_MAX: usize = 2 + 3 * 11 + 2;
 
 impl Once {
     /// Appends this field to an encoded command, which works because protobuf accepts fields in

@@ -141,6 +141,12 @@ impl Reply {
         }
     }
 
+    /// Returns whether the command was not judged, so that the node should propose it anew.
+    pub fn is_undecided(&self) -> bool {
+        use OpErrorKind::{ClockAhead, Deferred, SessionGone};
+        matches!(self, Reply::Refused { error, .. } if matches!(error.kind, ClockAhead | Deferred | SessionGone))
+    }
+
     /// Converts the reply to a `Result`, dropping the index of the refused entry.
     pub fn into_result(self) -> Result<Done, OpError> {
         match self {

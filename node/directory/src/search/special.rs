@@ -25,6 +25,11 @@ impl ReadView {
         self.special(&self.specials.aliases, "alias", "aliasedObjectName")
     }
 
+    /// Returns false if there is certainly neither a referral object nor an alias.
+    pub fn may_redirect(&self) -> Result<bool, DirectoryError> {
+        Ok(self.referrals()?.is_some() || self.aliases()?.is_some())
+    }
+
     /// Returns the subentries (RFC 3672), or `None` if there are certainly none.
     pub(crate) fn subentries(&self) -> Result<Option<&Special>, DirectoryError> {
         self.special(&self.specials.subentries, "subentry", "subtreeSpecification")

@@ -8,7 +8,7 @@
 //! Sessions are part of the replicated state. Each has one record in `META`, which is written at
 //! the end of a batch.
 
-use crate::command::{Once, SessionOpen};
+use crate::command::{Once, Reply, SessionOpen};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::tree::records::Records;
 use crate::tree::tables::{self, META};
@@ -193,6 +193,16 @@ impl Sessions {
             Some(reply) => Ok(Some(reply.clone())),
             None if once.sequence <= session.forgotten => Err(gone("the result is no longer kept")),
             None => Ok(None),
+        }
+    }
+
+    /// Fails unless the command before `once` has been judged, and has left no work for later.
+    pub(crate) fn require_predecessor(&self, once: &Once) -> Result<(), OpError> {
+        let saved = || self.open.get(&once.session)?.results.get(&once.sequence.checked_sub(1)?);
+        match saved().map(|reply| Reply::from_bytes(reply)) {
+            Some(Reply::Done(done)) if done.repair == 0 => Ok(()),
+            Some(refusal @ Reply::Refused { .. }) if !refusal.is_undecided() => Ok(()),
+            _ => Err(OpError::new(OpErrorKind::Deferred, "the previous write is not complete; try again")),
         }
     }
 

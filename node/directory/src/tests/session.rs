@@ -34,23 +34,23 @@ fn refusal(reply: Reply) -> OpErrorKind {
 fn a_retried_command_is_applied_once_and_gets_the_same_reply() {
     let mut node = Node::new();
     let session = opened(&mut node, "node1", 1);
-    let first = add_ou(&node, "a", Once { session, sequence: 1, answered: 0 });
+    let first = add_ou(&node, "a", Once { session, sequence: 1, answered: 0, follows: false });
     let done = node.apply_payload(first.clone());
     assert!(matches!(done, Reply::Done(_)), "{done:?}");
     let children = node.children(PARENT);
     // Another write is applied before the retry.
-    let second = add_ou(&node, "b", Once { session, sequence: 2, answered: 0 });
+    let second = add_ou(&node, "b", Once { session, sequence: 2, answered: 0, follows: false });
     node.apply_payload(second);
     assert_eq!(node.apply_payload(first.clone()), done);
     assert_eq!(node.children(PARENT), children + 1);
     // A refusal is remembered too, and is repeated even after its cause has gone.
-    let refused = add_ou(&node, "c", Once { session, sequence: 3, answered: 0 });
+    let refused = add_ou(&node, "c", Once { session, sequence: 3, answered: 0, follows: false });
     node.add_ou(&format!("ou=c,{PARENT}")).unwrap();
     assert_eq!(refusal(node.apply_payload(refused.clone())), OpErrorKind::EntryAlreadyExists);
     node.delete(&format!("ou=c,{PARENT}")).unwrap();
     assert_eq!(refusal(node.apply_payload(refused)), OpErrorKind::EntryAlreadyExists);
     // Acknowledged results are dropped, but a late retry is still not applied again.
-    let later = add_ou(&node, "d", Once { session, sequence: 4, answered: 3 });
+    let later = add_ou(&node, "d", Once { session, sequence: 4, answered: 3, follows: false });
     node.apply_payload(later);
     node.delete(&format!("ou=a,{PARENT}")).unwrap();
     assert_eq!(refusal(node.apply_payload(first)), OpErrorKind::SessionGone);
@@ -66,7 +66,7 @@ fn a_session_ends_when_its_node_restarts() {
     let other = opened(&mut node, "node2", 1);
     let second = opened(&mut node, "node1", 2);
     assert!(first != other && second != first);
-    let once = |session| Once { session, sequence: 1, answered: 0 };
+    let once = |session| Once { session, sequence: 1, answered: 0, follows: false };
     let late = add_ou(&node, "late", once(first));
     assert_eq!(refusal(node.apply_payload(late)), OpErrorKind::SessionGone);
     for (name, session) in [("a", other), ("b", second)] {
@@ -92,7 +92,7 @@ fn results_are_bounded_and_survive_a_restart_and_a_snapshot() {
     let payload = |sequence| {
         // The delete is refused, so the stored reply includes a message.
         let delete = crate::command::Delete { dn: format!("ou={sequence},{PARENT}"), subtree: false };
-        let once = Some(Once { session, sequence, answered: 0 });
+        let once = Some(Once { session, sequence, answered: 0, follows: false });
         Command { once, ..Command::new(&ADMIN, Operation::Delete(delete)) }.to_payload().unwrap()
     };
     let last = RESULTS_MAX as u64 + 100;

@@ -5,7 +5,9 @@
 //! Nothing checks a refusal again, so a refusal pays for the barrier. So does a write with a
 //! password, or by an account that apply does not check.
 
+use bindery_directory::Identity;
 use bindery_directory::command::Command;
+use bindery_model::password::clear_of;
 use bindery_wire::request::{AddRequest, DeleteRequest, ModifyDnRequest, ModifyRequest};
 use bindery_wire::result_code::ResultCode;
 
@@ -47,6 +49,26 @@ impl Update<'_> {
             return Err(refusal);
         }
         self.attempt(connection, controls).await
+    }
+
+    /// Builds the command before the connection's previous write is applied. Returns `None`, and
+    /// has no effect, if the request would be refused or would wait for a barrier or a hash.
+    pub async fn prepare_ahead(self, connection: &mut Connection, controls: &RequestControls) -> Option<Command> {
+        if connection.must_confirm_account() || self.judges_password(connection) || self.checks_new_password(connection)
+        {
+            return None;
+        }
+        self.attempt(connection, controls).await.ok()
+    }
+
+    /// Returns whether a new entry has a password, other than a hash from the administrator.
+    fn checks_new_password(self, connection: &Connection) -> bool {
+        let (Update::Add(request), view) = (self, connection.latest()) else { return false };
+        let passwords =
+            request.attributes.iter().filter(|own| password::is_password(&view, &description_text(own.description)));
+        passwords
+            .flat_map(|own| own.values.iter())
+            .any(|value| connection.identity != Identity::Admin || clear_of(value).is_some())
     }
 
     /// Returns whether this node must judge a password on the latest state.

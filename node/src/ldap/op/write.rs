@@ -20,9 +20,28 @@ pub(super) fn sign(connection: &mut Connection, command: Command) -> Result<Comm
     Ok(Command { client: connection.link.address(), peer, session, ..command })
 }
 
+/// Adds the client and the request's controls to a prepared command.
+pub fn complete(connection: &mut Connection, command: Command, controls: &RequestControls) -> Result<Command, Answer> {
+    let rare = controls.rare();
+    let mut command = sign(connection, command.asserting(rare.assertion.as_ref()))?;
+    if rare.write != WriteControls::default() {
+        (command.level, command.controls) = (PROTOCOL_LEVEL, Some(Box::new(rare.write.clone())));
+    }
+    Ok(command)
+}
+
+/// Returns whether [`submit`] would propose a single command, and answer with a bare result.
+pub fn is_plain(command: &Command, controls: &RequestControls) -> bool {
+    let rare = controls.rare();
+    rare.write == WriteControls { permissive: rare.write.permissive, ..WriteControls::default() }
+        && rare.transaction.is_none()
+        && !rare.tree_delete
+        && policy_notice::subject(command).is_none()
+}
+
 /// Waits until the references are updated after the write at log `index`, and makes this
 /// connection's later reads see both.
-pub(super) async fn settle(connection: &mut Connection, index: u64, repair: u64) {
+pub async fn settle(connection: &mut Connection, index: u64, repair: u64) {
     connection.wrote(index);
     if repair != 0 {
         let index = connection.server.reads.wait_for_repair(repair).await;
@@ -42,10 +61,7 @@ async fn perform(
     controls: &RequestControls,
 ) -> Result<Answer, Answer> {
     let rare = controls.rare();
-    let mut command = sign(connection, command.asserting(rare.assertion.as_ref()))?;
-    if rare.write != WriteControls::default() {
-        (command.level, command.controls) = (PROTOCOL_LEVEL, Some(Box::new(rare.write.clone())));
-    }
+    let command = complete(connection, command, controls)?;
     if matches!(command.operation, Some(Operation::SetAdmin(_))) && (rare.write.no_op || rare.transaction.is_some()) {
         return Err(Answer::unwilling("change the administrator's password in a request without these controls"));
     }

@@ -6,6 +6,7 @@
 
 mod departure;
 mod followers;
+mod input;
 mod probe;
 mod search;
 mod stop;
@@ -17,15 +18,16 @@ use std::time::{Duration, Instant};
 use bindery_wire::frame;
 use bindery_wire::oid::extended::START_TLS;
 use futures_util::FutureExt;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
-use tokio::time::{Sleep, sleep};
+use tokio::time::Sleep;
 
 use self::probe::Retry;
+use super::chain;
 use super::connection::Connection;
 use super::dispatch::{self, Step};
 use super::handshake;
-use super::large::{LargePermit, RECEIVED_COPIES};
+use super::large::LargePermit;
 use super::link::Link;
 use super::op::follow::Follower;
 use super::op::search::Started;
@@ -238,7 +240,7 @@ impl Session {
     /// Serves all complete requests in the buffer and flushes the responses.
     async fn serve_received(&mut self) -> Result<Next, End> {
         self.connection.begin();
-        let mut retry = None;
+        let (mut retry, mut flushed, mut has_sent_early) = (None, self.connection.began, false);
         loop {
             // A client that pipelines searches can keep this loop running for ever, so discard
             // served requests here too.
@@ -250,13 +252,7 @@ impl Session {
                 Ok(Some(length)) => length,
                 Ok(None) => break,
                 Err(error) => {
-                    let advice = match error {
-                        frame::FrameError::TooLarge { .. } if self.connection.is_anonymous() => "; bind first",
-                        frame::FrameError::TooLarge { .. } => "; send smaller values, or fewer in each request",
-                        _ => "",
-                    };
-                    self.connection.log_closing(format_args!("{error}{advice}"));
-                    respond::disconnect(&mut self.connection.output, respond::Disconnect::Frame(error));
+                    self.refuse_frame(error);
                     return Ok(Next::Close);
                 }
             };
@@ -284,6 +280,11 @@ impl Session {
             let permit = permit.filter(|_| matches!(step, Step::Write(_)));
             match step {
                 Step::Answered => {}
+                Step::Write(write) if length <= limits::CHAINED_BYTES && end < self.input.len() => {
+                    self.start += Box::pin(chain::finish(*write, &mut self.connection, &self.input[end..])).await;
+                    // A chain is only as long as one read.
+                    self.input.reserve_exact(self.buffers.lookahead_bytes.saturating_sub(self.input.len()));
+                }
                 Step::Write(write) => {
                     Box::pin(write.finish(&mut self.connection)).await;
                     drop(permit);
@@ -314,10 +315,17 @@ impl Session {
                 }
             }
             self.connection.end_request();
-            if self.connection.output.len() >= self.flush_threshold() {
-                self.flush().await?;
+            let is_full = self.connection.output.len() >= self.flush_threshold();
+            if is_full || self.is_overdue(flushed) {
+                match self.flush().await {
+                    Ok(()) => has_sent_early |= !is_full,
+                    // Some scripts leave without reading, and still rely on their writes.
+                    Err(End::Broken) if !is_full => {}
+                    Err(end) => return Err(end),
+                }
                 // Do not charge the wait for the client to the next request.
                 self.connection.begin();
+                flushed = self.connection.began;
             }
         }
         if self.can_follow() {
@@ -334,8 +342,28 @@ impl Session {
         if (1..=limits::READ_BUFFER_BYTES).contains(&self.connection.output.len()) {
             client_threads::keep_step().await;
         }
-        self.flush().await?;
-        Ok(Next::Read)
+        match self.flush().await {
+            // The early responses may have caused the reset, and the socket may hold more writes.
+            Err(End::Broken) if has_sent_early => Ok(Next::Read),
+            sent => sent.map(|()| Next::Read),
+        }
+    }
+
+    fn refuse_frame(&mut self, error: frame::FrameError) {
+        let advice = match error {
+            frame::FrameError::TooLarge { .. } if self.connection.is_anonymous() => "; bind first",
+            frame::FrameError::TooLarge { .. } => "; send smaller values, or fewer in each request",
+            _ => "",
+        };
+        self.connection.log_closing(format_args!("{error}{advice}"));
+        respond::disconnect(&mut self.connection.output, respond::Disconnect::Frame(error));
+    }
+
+    /// Returns whether the client has waited too long for the responses since the last flush.
+    fn is_overdue(&self, flushed: Instant) -> bool {
+        self.start < self.input.len()
+            && self.connection.began - flushed >= limits::RESPONSE_HOLD
+            && !self.stream.is_closed()
     }
 
     /// Returns the output size at which the session flushes.
@@ -389,126 +417,6 @@ impl Session {
             self.connection.output = output;
         }
         Ok(())
-    }
-
-    /// Drops the requests that have been served from the buffer.
-    fn forget_served(&mut self) {
-        self.input.drain(..self.start);
-        self.start = 0;
-    }
-
-    /// Releases the buffer of a large request that has been decoded, and returns its permit.
-    fn forget_large_request(&mut self) -> Option<LargePermit> {
-        let (permit, _) = self.incoming.take()?;
-        self.forget_served();
-        self.input.shrink_to(limits::READ_BUFFER_BYTES);
-        Some(permit)
-    }
-
-    /// Waits for more input. The buffer grows to hold at most one message of the maximum size.
-    async fn read_more(&mut self) -> Result<(), End> {
-        let was_full = !self.input.is_empty() && self.input.len() == self.input.capacity();
-        self.forget_served();
-        if self.input.is_empty() && self.input.capacity() > self.buffers.kept_input_bytes {
-            self.input = Vec::new();
-        }
-        let timeout = self.reserve_input(was_full).await?;
-        let read = match self.read_while_active().await {
-            Some(read) => Some(read),
-            None => {
-                let read = self.stream.read_buf(&mut self.input);
-                self.connection.wait_for_client(true, timeout, read).await
-            }
-        };
-        match read {
-            Some(Ok(0)) => Err(End::Closed),
-            Some(Ok(_)) => {
-                self.is_active = true;
-                Ok(())
-            }
-            Some(Err(_)) => Err(End::Broken),
-            None => Err(End::Stalled),
-        }
-    }
-
-    /// If the task has changed runtimes, moves the socket and the tick there too. Otherwise each
-    /// request would wake two threads.
-    fn follow_task(&mut self) {
-        let reactor = client_threads::current_reactor();
-        if reactor != self.reactor && self.stream.watch_here().is_ok() {
-            (self.reactor, self.tick) = (reactor, None);
-        }
-    }
-
-    /// Waits for input until a whole tick has passed without any. Then frees the buffers, because
-    /// idle connections are too numerous to keep large ones. Returns `None` if the caller still
-    /// has to read.
-    async fn read_while_active(&mut self) -> Option<std::io::Result<usize>> {
-        if self.incoming.is_some() {
-            return None;
-        }
-        loop {
-            self.follow_task();
-            if let Some(tick) = &mut self.tick {
-                tokio::select! {
-                    biased;
-                    read = self.stream.read_buf(&mut self.input) => return Some(read),
-                    () = tick => {}
-                }
-            }
-            let interval = if self.reactor.is_some() { limits::REACTOR_ACTIVITY_TICK } else { limits::ACTIVITY_TICK };
-            self.tick = std::mem::take(&mut self.is_active).then(|| Box::pin(sleep(interval)));
-            if self.tick.is_none() {
-                break;
-            }
-        }
-        // After such a pause, any wait moves the task to the pool.
-        client_threads::keep_step().await;
-        self.follow_task();
-        (self.connection.output, self.connection.last_bind) = Default::default();
-        if self.input.is_empty() {
-            self.input = Vec::with_capacity(limits::SHORT_BUFFER_BYTES);
-        }
-        None
-    }
-}
-
-impl Session {
-    /// Grows the input buffer and returns the timeout for the next read. For a large message,
-    /// waits for a permit and then allocates the full size. If the buffer `was_full` after the
-    /// last read, the socket probably holds more.
-    async fn reserve_input(&mut self, was_full: bool) -> Result<Duration, End> {
-        // Ignore framing errors here, because `serve_received` reports them.
-        let max = self.connection.message_bytes_max();
-        let size = frame::message_size(&self.input, max).ok().flatten().unwrap_or(0);
-        if size <= self.buffers.free_bytes {
-            self.incoming = None;
-            if self.input.is_empty() && !was_full {
-                self.input.reserve_exact(limits::SHORT_BUFFER_BYTES);
-            } else if !self.buffers.has_share {
-                // The incomplete request is all that the buffer holds, and it fits.
-                self.input.reserve_exact(limits::READ_BUFFER_BYTES.saturating_sub(self.input.len()));
-            } else if self.input.capacity() - self.input.len() < limits::READ_BUFFER_BYTES {
-                self.input.reserve(self.input.len().max(limits::READ_BUFFER_BYTES));
-            }
-            return Ok(self.connection.idle_limit());
-        }
-        // Never wait for a permit while holding another, or connections could deadlock.
-        let (permit, began) = match self.incoming.take().filter(|(permit, _)| permit.bytes() == size) {
-            Some(held) => held,
-            None => {
-                let anonymous = self.connection.is_anonymous();
-                let permit = self.connection.server.large.take(anonymous, size, RECEIVED_COPIES).await;
-                (permit.borrowing(&self.connection.server.reads.latest()), Instant::now())
-            }
-        };
-        self.incoming = Some((permit, began));
-        let missing = size.saturating_sub(self.input.len()).max(limits::READ_BUFFER_BYTES);
-        self.input.reserve_exact(missing);
-        // Base the deadline on the bytes received, not on the announced size, because other
-        // clients may be waiting for the memory.
-        let left = large_message_time(self.input.len()).saturating_sub(began.elapsed());
-        if left.is_zero() { Err(End::Stalled) } else { Ok(left.min(limits::LARGE_MESSAGE_STALL)) }
     }
 }
 

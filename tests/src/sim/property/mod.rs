@@ -1,5 +1,6 @@
 //! The invariants that the simulation checks, one per file. All of them see the same events.
 
+mod chain_order;
 mod digest_equality;
 mod election_safety;
 mod exactly_once;
@@ -27,6 +28,7 @@ pub fn all(nodes: usize) -> Vec<Box<dyn Property>> {
         Box::new(state_machine_safety::StateMachineSafety::new(nodes)),
         Box::new(linearizability::Linearizability),
         Box::new(exactly_once::ExactlyOnce),
+        Box::new(chain_order::ChainOrder),
         Box::new(no_resurrection::NoResurrection),
         Box::new(uniqueness::Uniqueness),
         Box::new(digest_equality::DigestEquality::default()),
