@@ -260,6 +260,7 @@ impl Writes {
     ) -> Vec<Result<(Reply, u64), ProposeError>> {
         // All tickets live to the end, because apply needs the saved reply of each predecessor.
         let tickets = self.shared.chain(commands.len());
+        let _burst = self.shared.cluster.burst(tickets.len());
         let attempts =
             tickets.iter().zip(commands).map(|(own, command)| self.attempt(own.once.number(command), deadline));
         let outcomes = join_all(attempts).await.into_iter();

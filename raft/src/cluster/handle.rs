@@ -102,6 +102,13 @@ impl Cluster {
         self.inner.propose(payload, true, WithoutQuorum::Fail, deadline).await
     }
 
+    /// Announces that one writer makes this many `proposals` at once, and waits for them until it
+    /// drops the result. Group commit would otherwise take them for a crowd, and wait for more.
+    #[must_use]
+    pub fn burst(&self, proposals: usize) -> impl Sized + '_ {
+        self.inner.proposals.burst(proposals)
+    }
+
     /// Resolves with a diagnostic message once most voters have been unreachable for a little more
     /// than two election timeouts since the call. An election or a slow disk does not trigger it.
     pub async fn quorum_lost(&self) -> String {

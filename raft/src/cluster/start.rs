@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use openraft::{Config, SnapshotPolicy};
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::Duration;
 
 use crate::clock::{Clock, Randomness};
@@ -28,6 +28,7 @@ use crate::rpc::channels::Channels;
 use crate::rpc::client::Dialer;
 use crate::rpc::laggards::Laggards;
 use crate::runtime;
+use crate::state::admission::Admission;
 use crate::state::clocks::Clocks;
 use crate::state::inner::{Inner, Phase};
 use crate::state::lease::Lease;
@@ -124,7 +125,7 @@ pub(super) async fn start(
         process: seed(&*randomness),
         phase: watch::Sender::new(Phase::Joining("starting".into())),
         tenure: OnceLock::new(),
-        proposals: Semaphore::new(options.max_pending_proposals),
+        proposals: Admission::new(options.max_pending_proposals),
         tasks: Mutex::default(),
         options,
         machine,

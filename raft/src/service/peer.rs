@@ -42,9 +42,9 @@ impl PeerService for PeerServer {
             if payload.len() > MAX_COMMAND_BYTES {
                 return Attempt::NotApplied("the command is too large".into());
             }
-            match self.inner.proposals.try_acquire() {
-                Ok(_permit) => submit(&running.proposer, payload, deadline).await,
-                Err(_) => Attempt::NotApplied("too many writes are waiting on the leader".into()),
+            match self.inner.proposals.admit() {
+                Some(_permit) => submit(&running.proposer, payload, deadline).await,
+                None => Attempt::NotApplied("too many writes are waiting on the leader".into()),
             }
         });
         let outcomes = join_all(attempts).await.into_iter().map(|attempt| wire::Proposed {

@@ -4,11 +4,12 @@ use std::sync::{Arc, OnceLock};
 
 use bindery_proto::raft::peer_client::PeerClient;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
+use super::admission::Admission;
 use super::running::Running;
 use super::tenure::Tenure;
 use crate::clock::{Clock, Randomness};
@@ -41,8 +42,7 @@ pub(crate) struct Inner {
     pub phase: watch::Sender<Phase>,
     /// That of [`Running`], which reads can reach here without a lock.
     pub tenure: OnceLock<Arc<Tenure>>,
-    /// Bounds the proposals waiting on this node.
-    pub proposals: Semaphore,
+    pub proposals: Admission,
     pub tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -60,11 +60,6 @@ impl Inner {
             tenure.end();
         }
         self.phase.send_replace(phase)
-    }
-
-    /// Returns the number of proposals that wait on this node, including those of other nodes.
-    pub fn pending_proposals(&self) -> usize {
-        self.options.max_pending_proposals - self.proposals.available_permits()
     }
 
     /// Waits until this node is a running member. The error explains why it is not.

@@ -30,7 +30,7 @@ const CROWD_MEMORY: Duration = Duration::from_millis(100);
 /// Cuts a queue of proposals into batches.
 pub(super) struct Batches {
     waiting: Receiver,
-    /// The estimated number of writers: the most proposals that were recently pending at once.
+    /// The estimated number of writers: the most that were recently pending at once.
     crowd: usize,
     last_batch: Instant,
 }
@@ -40,7 +40,7 @@ impl Batches {
         Batches { waiting, crowd: 0, last_batch: Instant::now() }
     }
 
-    /// Returns the next batch, or `None` once the queue is closed. `pending` counts the proposals
+    /// Returns the next batch, or `None` once the queue is closed. `pending` counts the writers
     /// on this node that have no outcome yet.
     pub async fn next(&mut self, pending: impl Fn() -> usize) -> Option<Vec<Proposal>> {
         loop {

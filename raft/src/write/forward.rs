@@ -34,7 +34,7 @@ async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: Receiver) {
     let mut batches = Batches::new(waiting);
     let calls = Arc::new(Semaphore::new(MAX_CALLS_IN_FLIGHT));
     while let Ok(call) = calls.clone().acquire_owned().await {
-        let Some(batch) = batches.next(|| inner.upgrade().map_or(0, |inner| inner.pending_proposals())).await else {
+        let Some(batch) = batches.next(|| inner.upgrade().map_or(0, |inner| inner.proposals.writers())).await else {
             return;
         };
         let (Some(inner), Some(running)) = (inner.upgrade(), running.upgrade()) else { return };

@@ -34,7 +34,7 @@ impl Inner {
         if payload.len() > MAX_COMMAND_BYTES {
             return Err(ProposeError::NotApplied { why: format!("a command of {} bytes is too large", payload.len()) });
         }
-        let Ok(_permit) = self.proposals.try_acquire() else {
+        let Some(_permit) = self.proposals.admit() else {
             return Err(ProposeError::NotApplied { why: "too many writes are waiting on this node".into() });
         };
         let give_up = deadline.min(Instant::now() + self.options.write_wait);

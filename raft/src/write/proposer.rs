@@ -19,7 +19,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, waiting: Receive
 
 async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: Receiver) {
     let mut batches = Batches::new(waiting);
-    while let Some(batch) = batches.next(|| inner.upgrade().map_or(0, |inner| inner.pending_proposals())).await {
+    while let Some(batch) = batches.next(|| inner.upgrade().map_or(0, |inner| inner.proposals.writers())).await {
         let (Some(inner), Some(running)) = (inner.upgrade(), running.upgrade()) else { return };
         // If this task yielded halfway, the core would sync a part of the batch.
         tokio::task::unconstrained(submit(&inner, &running, batch)).await;
