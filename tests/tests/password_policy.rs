@@ -173,7 +173,7 @@ fn concurrent_guesses_do_not_bypass_the_lockout() {
 
 #[test]
 fn a_reset_password_must_be_changed_first() {
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let cluster = ProcessCluster::start(ClusterOptions { tls: true, ..single() });
     let node = &cluster.nodes[0];
     let policy: [(&str, &[&str]); 1] = [("pwdMustChange", &["TRUE"])];
     let mut admin = govern(node, &policy);
@@ -186,6 +186,7 @@ fn a_reset_password_must_be_changed_first() {
     ada.search(&everybody).unwrap().outcome.is(50);
     assert_eq!(told(&ada.modify(ADA, &[(Replace, "title", &["x"])]).unwrap().is(50)), reset);
     assert_eq!(told(&ada.extended(extended::WHO_AM_I, None).unwrap().is(50)), reset);
+    Client::bound(node.ldap, ADA, RIGHT).unwrap().extended(extended::START_TLS, None).unwrap().ok();
     // Libraries read these after every bind.
     for dn in ["", "cn=Subschema"] {
         assert_eq!(ada.search(&search(dn, "(objectClass=*)").base_only()).unwrap().ok().entries.len(), 1);

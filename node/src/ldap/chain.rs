@@ -9,12 +9,13 @@ use bindery_directory::command::{Command, Operation, Reply};
 use bindery_model::dn::Rdn;
 use bindery_model::schema::Schema;
 use bindery_wire::message::RequestMessage;
-use bindery_wire::{Limits, Request, ResponseTag, frame};
+use bindery_wire::tag::RequestTag;
+use bindery_wire::{Limits, Request, frame};
 use tokio::time::Instant;
 
 use super::connection::Connection;
 use super::controls::RequestControls;
-use super::dispatch::{Pending, PreparedWrite};
+use super::dispatch::{self, Pending, PreparedWrite};
 use super::op::update::Update;
 use super::op::write;
 use super::respond::Answer;
@@ -24,10 +25,12 @@ use crate::replica::write::{WRITE_DEADLINE, WriteError};
 /// Finishes `first` and the writes at the start of `input`. Returns the bytes that it has served.
 pub async fn finish(first: PreparedWrite, connection: &mut Connection, mut input: &[u8]) -> usize {
     let server = connection.server.clone();
-    let head = first.command.clone().ok().and_then(|command| encode(connection, command, &first.pending.controls));
+    let head = next_write(input).and(first.command.as_ref().ok());
+    // `first` keeps its command, in case it must be proposed alone.
+    let head = head.and_then(|command| encode(connection, command.clone(), &first.pending.controls));
     let (mut commands, mut waiting, mut permits) = (Vec::from_iter(head), Vec::new(), Vec::new());
     while (1..limits::CHAIN_WRITES).contains(&commands.len())
-        && let Ok(Some(length)) = frame::next_message(input, limits::CHAINED_BYTES)
+        && let Some(length) = next_write(input)
         && let Ok(permit) = server.chained.try_acquire()
         && let Some((command, pending)) = prepare(connection, &input[..length]).await
     {
@@ -60,20 +63,25 @@ pub async fn finish(first: PreparedWrite, connection: &mut Connection, mut input
     served
 }
 
+/// Returns the length of the first message, if it is a whole and small add, delete or modify.
+fn next_write(input: &[u8]) -> Option<usize> {
+    let length = frame::next_message(input, limits::CHAINED_BYTES).ok()??;
+    matches!(RequestMessage::peek_tag(input)?, RequestTag::Add | RequestTag::Delete | RequestTag::Modify)
+        .then_some(length)
+}
+
 /// Returns the encoded command of a message that can follow in a chain.
 async fn prepare(connection: &mut Connection, bytes: &[u8]) -> Option<(Vec<u8>, Pending)> {
     let message = RequestMessage::decode(bytes, &Limits::DEFAULT).ok().filter(|message| message.id != 0)?;
-    let (update, tag) = match &message.request {
-        Request::Add(request) => (Update::Add(request), ResponseTag::Add),
-        Request::Delete(request) => (Update::Delete(request), ResponseTag::Delete),
-        Request::Modify(request) => (Update::Modify(request), ResponseTag::Modify),
+    let update = match &message.request {
+        Request::Add(request) => Update::Add(request),
+        Request::Delete(request) => Update::Delete(request),
+        Request::Modify(request) => Update::Modify(request),
         _ => return None,
     };
-    connection.link.check(&message.request).ok()?;
-    let level = || connection.server.reads.latest().feature_level();
-    let controls = RequestControls::recognise(&message.controls, message.request.tag(), level).ok()?;
+    let controls = dispatch::admit(connection, &message).ok()?;
     let command = update.prepare_ahead(connection, &controls).await?;
-    Some((encode(connection, command, &controls)?, Pending::new(connection, &message, tag, controls)))
+    Some((encode(connection, command, &controls)?, Pending::new(connection, &message, update.response_tag(), controls)))
 }
 
 /// Encodes a prepared command, if it can be part of a chain.

@@ -74,36 +74,25 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Tr
     if let Request::Bind(_) = &message.request {
         connection.forget_identity();
     }
-    let server = &connection.server;
-    let controls =
-        RequestControls::recognise(&message.controls, message.request.tag(), || server.reads.latest().feature_level());
-    if let Request::Extended(request) = &message.request
-        && request.name == START_TLS.as_bytes()
-    {
-        return match controls.and_then(|controls| op::extended::refuse_controls(request, &controls)) {
-            Ok(()) => Step::StartTls(id),
-            Err(answer) => refuse(connection, &message, &answer, false),
-        };
-    }
-    if let Err(answer) = connection.link.check(&message.request) {
-        return refuse(connection, &message, &answer, false);
-    }
-    let controls = match controls {
+    let controls = match admit(connection, &message) {
         Ok(controls) => controls,
         // Criticality is ignored on Unbind (RFC 4511 4.1.11).
         Err(_) if matches!(message.request, Request::Unbind) => return Step::Unbind,
-        Err(answer) => return refuse(connection, &message, &answer, false),
+        Err(refusal) => return refuse(connection, &message, refusal),
     };
-    if connection.must_change
-        && !op::password::is_allowed_after_reset(&connection.server.reads.latest(), &message.request)
+    if let Request::Extended(request) = &message.request
+        && request.name == START_TLS.as_bytes()
     {
-        return refuse(connection, &message, &Answer::change_password_first(), controls.password_policy);
+        return match op::extended::refuse_controls(request, &controls) {
+            Ok(()) => Step::StartTls(id),
+            Err(answer) => refuse(connection, &message, answer.into()),
+        };
     }
     connection.session.push_str(&controls.rare().session);
     if let Some(authz_id) = &controls.rare().proxied
         && let Err(answer) = Box::pin(op::proxied::assume(connection, authz_id, &message.request, &controls)).await
     {
-        return refuse(connection, &message, &answer, false);
+        return refuse(connection, &message, answer.into());
     }
     // Box the futures of rare or slow operations. Otherwise the future of every read would be as
     // large as that of the largest write.
@@ -122,22 +111,10 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Tr
         // Requests are served in order, so the target operation has already ended.
         Request::Abandon(_) => return Step::Answered,
         Request::Compare(request) => (ResponseTag::Compare, op::compare::compare(connection, request, &controls).await),
-        Request::Add(request) => {
-            let prepared = Box::pin(Update::Add(request).prepare(connection, &controls)).await;
-            return PreparedWrite::step(connection, &message, ResponseTag::Add, controls, prepared);
-        }
-        Request::Delete(request) => {
-            let prepared = Box::pin(Update::Delete(request).prepare(connection, &controls)).await;
-            return PreparedWrite::step(connection, &message, ResponseTag::Delete, controls, prepared);
-        }
-        Request::Modify(request) => {
-            let prepared = Box::pin(Update::Modify(request).prepare(connection, &controls)).await;
-            return PreparedWrite::step(connection, &message, ResponseTag::Modify, controls, prepared);
-        }
-        Request::ModifyDn(request) => {
-            let prepared = Box::pin(Update::ModifyDn(request).prepare(connection, &controls)).await;
-            return PreparedWrite::step(connection, &message, ResponseTag::ModifyDn, controls, prepared);
-        }
+        Request::Add(request) => return prepare(connection, &message, Update::Add(request), controls).await,
+        Request::Delete(request) => return prepare(connection, &message, Update::Delete(request), controls).await,
+        Request::Modify(request) => return prepare(connection, &message, Update::Modify(request), controls).await,
+        Request::ModifyDn(request) => return prepare(connection, &message, Update::ModifyDn(request), controls).await,
         Request::Extended(request) => {
             (ResponseTag::Extended, Box::pin(op::extended::extended(connection, id, request, &controls)).await)
         }
@@ -145,6 +122,43 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Tr
     let answer = advice::for_request(connection, &message.request, answer);
     conclude(connection, id, tag, &controls, &answer, || activity::describe(&message.request));
     Step::Answered
+}
+
+/// Why a request is not performed at all.
+pub(super) struct Refusal {
+    answer: Answer,
+    /// Whether the response gets the password policy control.
+    wants_policy: bool,
+}
+
+impl From<Answer> for Refusal {
+    fn from(answer: Answer) -> Refusal {
+        Refusal { answer, wants_policy: false }
+    }
+}
+
+/// Makes the checks that every request must pass, alone or in a chain, and returns its controls.
+#[inline]
+pub(super) fn admit(connection: &Connection, message: &RequestMessage<'_>) -> Result<RequestControls, Refusal> {
+    let (reads, request) = (&connection.server.reads, &message.request);
+    connection.link.check(request)?;
+    let controls = RequestControls::recognise(&message.controls, request.tag(), || reads.latest().feature_level())?;
+    if connection.must_change && !op::password::is_allowed_after_reset(&reads.latest(), request) {
+        return Err(Refusal { answer: Answer::change_password_first(), wants_policy: controls.password_policy });
+    }
+    Ok(controls)
+}
+
+/// Builds the command of a write, or its refusal.
+async fn prepare(
+    connection: &mut Connection,
+    message: &RequestMessage<'_>,
+    update: Update<'_>,
+    controls: RequestControls,
+) -> Step {
+    let command = Box::pin(update.prepare(connection, &controls)).await;
+    let pending = Pending::new(connection, message, update.response_tag(), controls);
+    Step::Write(Box::new(PreparedWrite { command, pending }))
 }
 
 /// Returns the message id if a bound client has sent a search beyond the ordinary limits.
@@ -191,16 +205,6 @@ pub struct PreparedWrite {
 }
 
 impl PreparedWrite {
-    fn step(
-        connection: &Connection,
-        message: &RequestMessage<'_>,
-        tag: ResponseTag,
-        controls: RequestControls,
-        command: Result<Command, Answer>,
-    ) -> Step {
-        Step::Write(Box::new(PreparedWrite { command, pending: Pending::new(connection, message, tag, controls) }))
-    }
-
     /// Replicates the command and appends the response.
     pub async fn finish(self, connection: &mut Connection) {
         let answer = match self.command {
@@ -259,7 +263,8 @@ fn conclude(
 }
 
 /// Responds to a request without performing it.
-fn refuse(connection: &mut Connection, message: &RequestMessage<'_>, answer: &Answer, wants_policy: bool) -> Step {
+fn refuse(connection: &mut Connection, message: &RequestMessage<'_>, refusal: Refusal) -> Step {
+    let Refusal { ref answer, wants_policy } = refusal;
     if let Some(transaction) = &mut connection.transaction
         && message.controls.iter().any(|own| own.oid == control::TRANSACTION.as_bytes())
     {

@@ -31,6 +31,13 @@ impl<'a> RequestMessage<'a> {
         })?;
         Ok(RequestMessage { id, request, controls })
     }
+
+    /// Returns the type of the first request in `bytes`, which may still fail to decode.
+    pub fn peek_tag(bytes: &[u8]) -> Option<RequestTag> {
+        let mut message = Reader::new(bytes).sequence("LDAPMessage").ok()?;
+        message.any("messageID").ok()?;
+        RequestTag::from_octet(message.any("protocolOp").ok()?.tag)
+    }
 }
 
 /// Decodes the envelope and passes its protocolOp to `decode_operation`.

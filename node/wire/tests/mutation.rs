@@ -57,8 +57,10 @@ fn exercise(bytes: &[u8]) {
     let limits = Limits::DEFAULT;
     let peak = peak_during(|| {
         let _ = next_message(bytes, 1 << 20);
+        let peeked = RequestMessage::peek_tag(bytes);
         match RequestMessage::decode(bytes, &limits) {
             Ok(message) => {
+                assert_eq!(peeked, Some(message.request.tag()));
                 message.controls.iter().for_each(|control| control.value.iter().for_each(|value| values(value)));
                 if let bindery_wire::Request::Add(add) = &message.request {
                     let walked: usize = add.attributes.iter().map(|attribute| attribute.values.iter().count()).sum();

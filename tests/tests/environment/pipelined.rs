@@ -135,6 +135,22 @@ fn pipelined_writes_keep_their_order_when_the_leader_dies() {
 }
 
 #[test]
+fn the_access_log_gives_each_pipelined_write_the_time_of_its_whole_round() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "log.access", "on"]);
+    wait_until("the access log is on", || node.output().contains("the access log is on"));
+    Client::admin(node.ldap).unwrap().together(|client| (0..3).for_each(|step| count(client, step))).unwrap();
+    let logged_us = || -> Vec<u64> {
+        let log = node.output().replace("\":", "=");
+        let fields = log.lines().filter(|line| line.contains(&dn("u0"))).filter_map(|line| line.split_once("us="));
+        fields.filter_map(|(_, rest)| rest.split(|own: char| !own.is_ascii_digit()).next()?.parse().ok()).collect()
+    };
+    wait_until("the writes are logged", || logged_us().len() == 3);
+    assert!(logged_us().is_sorted(), "{:?}", logged_us());
+}
+
+#[test]
 fn a_script_that_leaves_amid_its_pipelined_writes_loses_none() {
     let cluster = loaded(single(), &people(1));
     let is_at = |step| found(&cluster.nodes[0], &format!("(sn=u{step})")) == Some(1);

@@ -6,7 +6,7 @@ use bindery_directory::password_policy::{Account, PasswordPolicy, PasswordRefusa
 use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, OpErrorKind, ReadView, Screen};
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::password;
-use bindery_wire::oid::extended::PASSWORD_MODIFY;
+use bindery_wire::oid::extended::{PASSWORD_MODIFY, START_TLS};
 use bindery_wire::request::{Request, Scope};
 
 use super::login::{Proof, try_password};
@@ -22,7 +22,7 @@ use crate::limits;
 pub fn is_allowed_after_reset(view: &ReadView, request: &Request<'_>) -> bool {
     match request {
         Request::Bind(_) | Request::Unbind | Request::Abandon(_) => true,
-        Request::Extended(request) => request.name == PASSWORD_MODIFY.as_bytes(),
+        Request::Extended(request) => [PASSWORD_MODIFY, START_TLS].map(str::as_bytes).contains(&request.name),
         Request::Search(request) => {
             request.scope == Scope::BaseObject && str::from_utf8(request.base).is_ok_and(|dn| view.is_server_entry(dn))
         }

@@ -10,6 +10,7 @@ use bindery_directory::command::Command;
 use bindery_model::password::clear_of;
 use bindery_wire::request::{AddRequest, DeleteRequest, ModifyDnRequest, ModifyRequest};
 use bindery_wire::result_code::ResultCode;
+use bindery_wire::tag::ResponseTag;
 
 use super::request::description_text;
 use super::{add, delete, modify, modify_dn, password};
@@ -27,6 +28,15 @@ pub enum Update<'a> {
 }
 
 impl Update<'_> {
+    pub fn response_tag(self) -> ResponseTag {
+        match self {
+            Update::Add(_) => ResponseTag::Add,
+            Update::Delete(_) => ResponseTag::Delete,
+            Update::Modify(_) => ResponseTag::Modify,
+            Update::ModifyDn(_) => ResponseTag::ModifyDn,
+        }
+    }
+
     /// Builds the command. Tries again if this node refused it on a state that proves outdated.
     pub async fn prepare(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
         let confirms = match controls.rare().transaction {
