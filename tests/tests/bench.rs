@@ -29,6 +29,19 @@ fn test008_leaves_nothing_behind_and_a_rate_limits_the_requests() {
     assert!((10..=52).contains(&paced["operations"].as_u64().expect("a number")), "{paced}");
 }
 
+#[test]
+fn a_rate_of_refusals_comes_with_a_warning() {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let arguments = "bench search --base o=missing --connections 1 --seconds 1 -o json --url".split(' ');
+    let output = Command::new(binary()).args(arguments).arg(cluster.nodes[0].ldap.to_string()).output();
+    let output = output.expect("bindery runs");
+    let warning = String::from_utf8_lossy(&output.stderr);
+    // Scripts for the first release expect status 0, and read the count of refusals.
+    assert!(output.status.success() && warning.contains("the rate includes refused requests: 32"), "{warning}");
+    let outcome: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(outcome["refused"], outcome["operations"]);
+}
+
 /// Each stall catches only one request in flight, but half of all requests fall due during stalls.
 #[test]
 fn a_stall_counts_for_all_requests_that_fall_due_during_it() {

@@ -35,7 +35,7 @@ pub async fn run(plan: &Plan, format: Format, save: Option<&Path>) -> Result<u8,
             "connections", "operations/s", "p50 ms", "p99 ms", "refused"
         ));
     }
-    let (mut clients, mut too_many) = (Vec::new(), None);
+    let (mut clients, mut too_many, mut doubts) = (Vec::new(), None, Vec::new());
     while let Some(connections) = next(&points) {
         let outcome = match driver::run(&Plan { connections, ..plan.clone() }, &mut clients).await {
             Err(BenchError::BindTimeout | BenchError::Io(_)) if !points.is_empty() && is_server_up(plan).await => {
@@ -44,6 +44,9 @@ pub async fn run(plan: &Plan, format: Format, save: Option<&Path>) -> Result<u8,
             }
             outcome => outcome?,
         };
+        if doubts.is_empty() {
+            doubts.extend(outcome.doubts(plan));
+        }
         let latency = |q: f64| outcome.latency.quantile_us(q) as f64 / 1000.0;
         let point = Point {
             connections,
@@ -70,6 +73,7 @@ pub async fn run(plan: &Plan, format: Format, save: Option<&Path>) -> Result<u8,
             peak.connections, last.connections
         ));
     }
+    doubts.iter().for_each(|doubt| print_error(doubt));
     if let Some(connections) = too_many {
         print_error(&format!("the server takes fewer than {connections} connections, so the curve ends early"));
     }

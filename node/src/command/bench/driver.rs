@@ -15,7 +15,7 @@ use super::client::{BenchError, Client, STALL_MAX};
 use super::histogram::Histogram;
 use super::pacer::Pacer;
 use super::plan::Plan;
-use super::workload::{Workload, name_of};
+use super::workload::{Kind, Workload, name_of};
 
 /// The maximum number of DNs to look up in advance. It is large enough that the entries do not all
 /// fit in the CPU cache.
@@ -40,6 +40,17 @@ pub struct Outcome {
     pub latency: Histogram,
     /// The time from the first request to the last response.
     pub elapsed: Duration,
+}
+
+impl Outcome {
+    /// Returns the reasons why the rate may flatter the server.
+    pub fn doubts(&self, plan: &Plan) -> impl Iterator<Item = String> {
+        let unfound = (plan.kind == Kind::Search && self.entries + self.refused < self.done).then(|| {
+            "some searches found nobody: load the output of tests/tools/peons.py, and check --people".to_owned()
+        });
+        let refused = self.first_refusal.as_ref().map(|first| format!("the rate includes refused requests: {first}"));
+        unfound.into_iter().chain(refused)
+    }
 }
 
 /// The results that one connection has not yet added to the [`Outcome`].
@@ -231,7 +242,6 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::command::bench::workload::Kind;
 
     #[tokio::test]
     async fn a_server_that_falls_silent_ends_the_measurement() {

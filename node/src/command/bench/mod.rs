@@ -198,9 +198,7 @@ fn test008(whole: &Plan) -> Vec<Plan> {
 }
 
 fn print(plan: &Plan, outcome: &Outcome, format: Format) {
-    if plan.kind == Kind::Search && outcome.entries + outcome.refused < outcome.done {
-        print_error("some searches found nobody: load the output of tests/tools/peons.py, and check --people");
-    }
+    outcome.doubts(plan).for_each(|doubt| print_error(&doubt));
     let seconds = outcome.elapsed.as_secs_f64();
     let rate = outcome.done as f64 / seconds;
     let latency = |q: f64| outcome.latency.quantile_us(q) as f64 / 1000.0;
