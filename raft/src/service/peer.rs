@@ -36,7 +36,8 @@ fn deadline(timeout_ms: u64) -> Instant {
 impl PeerService for PeerServer {
     async fn propose(&self, request: Request<wire::ProposeRequest>) -> Result<Response<wire::ProposeReply>, Status> {
         let (running, _) = self.inner.admit_known(&request)?;
-        let wire::ProposeRequest { payloads, timeout_ms } = request.into_inner();
+        let wire::ProposeRequest { payloads, timeout_ms, surplus } = request.into_inner();
+        let _burst = self.inner.proposals.forwarded(payloads.len(), surplus);
         let deadline = deadline(timeout_ms);
         let attempts = payloads.into_iter().map(|payload| async {
             if payload.len() > MAX_COMMAND_BYTES {

@@ -28,6 +28,16 @@ impl Admission {
         Burst { admission: self, surplus }
     }
 
+    /// Estimates how many more `proposals` than writers a batch from this node has.
+    pub fn surplus_in(&self, proposals: usize) -> u64 {
+        proposals.saturating_sub(self.writers().max(1)) as u64
+    }
+
+    /// Discounts the `surplus` that another node has reported for a batch of `proposals`.
+    pub fn forwarded(&self, proposals: usize, surplus: u64) -> Burst<'_> {
+        self.burst(usize::try_from(surplus).unwrap_or(usize::MAX).saturating_add(1).min(proposals))
+    }
+
     /// Estimates the waiting writers, including those of other nodes. The result is too low while
     /// a burst begins or ends, which only shortens the wait of a batch.
     pub fn writers(&self) -> usize {
@@ -60,5 +70,17 @@ mod tests {
         assert_eq!((permits.len(), admission.writers()), (12, 3));
         drop(burst);
         assert_eq!(admission.writers(), 12);
+    }
+
+    #[test]
+    fn the_leader_counts_as_many_writers_as_the_follower() {
+        let [follower, leader] = [12; 2].map(Admission::new);
+        let _permits = [&follower, &leader].map(|own| Vec::from_iter(std::iter::from_fn(|| own.admit())));
+        for (burst, writers) in [(1, 12), (10, 3), (12, 1)] {
+            let _bursts = (follower.burst(burst), leader.forwarded(12, follower.surplus_in(12)));
+            assert_eq!(leader.writers(), writers);
+        }
+        let _absurd = leader.forwarded(4, u64::MAX);
+        assert_eq!(leader.writers(), 9);
     }
 }

@@ -85,7 +85,8 @@ impl Inner {
         let mut client = self.peer(&address).map_err(Attempt::NotApplied)?;
         let left = deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        let request = running.envelope(id).wrap(wire::ProposeRequest { payloads, timeout_ms });
+        let surplus = self.proposals.surplus_in(payloads.len());
+        let request = running.envelope(id).wrap(wire::ProposeRequest { payloads, timeout_ms, surplus });
         match tokio::time::timeout_at(deadline, client.propose(request)).await {
             Ok(Ok(reply)) => Ok(reply.into_inner().outcomes),
             Ok(Err(status)) if certainly_unsent(&status) => {
