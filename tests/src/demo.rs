@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::process::{binary, free_port, is_free, signal};
+use crate::ports::{free_port, is_free};
+use crate::process::{binary, signal};
 
 /// The time the demo may take to start, including its bulk load.
 const START_TIMEOUT: Duration = Duration::from_secs(900);

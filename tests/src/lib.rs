@@ -10,6 +10,7 @@ pub mod faulty_file;
 pub mod http;
 pub mod machines;
 pub mod peons;
+pub mod ports;
 pub mod process;
 pub mod proxy;
 pub mod sim;

@@ -4,10 +4,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::machines::Machines;
+use crate::ports::free_port;
 
 /// Administrator of every test cluster.
 pub const ADMIN_DN: &str = "cn=admin,dc=example,dc=com";
@@ -23,6 +23,9 @@ const TEST_BUILD_BYTES: u64 = if cfg!(debug_assertions) { 10 << 20 } else { 0 };
 pub fn binary() -> &'static Path {
     static BINARY: OnceLock<PathBuf> = OnceLock::new();
     BINARY.get_or_init(|| {
+        // Tests also run the binary through shells, so only this place guards them all.
+        let outside: Vec<String> = inherited_variables().filter(|name| leads_outside(name)).collect();
+        assert!(outside.is_empty(), "the tests could change a real directory: run \"unset {}\"", outside.join(" "));
         if let Some(path) = std::env::var_os("BINDERY_BIN") {
             return PathBuf::from(path);
         }
@@ -43,31 +46,14 @@ pub fn binary() -> &'static Path {
     })
 }
 
-/// The ports of test clusters. They lie above those of the `demo` tests and below the ephemeral
-/// range (from 49152 in RFC 6335, from 32768 on Linux). Otherwise an outgoing connection could
-/// take the port of a killed node before it restarts.
-const PORTS: std::ops::Range<u32> = 24_000..32_000;
-
-/// Returns whether a server could listen on this loopback port.
-///
-/// The probe must not listen itself. A child that another thread is starting holds a copy of it
-/// for a moment, and a listening copy would keep the server out.
-pub(crate) fn is_free(port: u16) -> bool {
-    let probe = tokio::net::TcpSocket::new_v4().expect("a socket");
-    probe.set_reuseaddr(true).and_then(|()| probe.bind((Ipv4Addr::LOCALHOST, port).into())).is_ok()
+/// Returns the names of the `BINDERY_` variables that the test has inherited.
+fn inherited_variables() -> impl Iterator<Item = String> {
+    std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| name.starts_with("BINDERY_"))
 }
 
-/// Returns a different free loopback port on each call, outside the ephemeral range.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let count = PORTS.end - PORTS.start;
-    // Concurrent test processes start at different offsets.
-    let start = std::process::id().wrapping_mul(97);
-    (0..count)
-        .map(|_| start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % count + PORTS.start)
-        .map(|port| port as u16)
-        .find(|port| is_free(*port))
-        .expect("loopback has free ports")
+/// Returns whether a variable can lead a command to files or servers outside the test.
+fn leads_outside(variable: &str) -> bool {
+    variable.contains("__") || ["BINDERY_CONFIG", "BINDERY_DATA", "BINDERY_ENDPOINTS"].contains(&variable)
 }
 
 /// The configuration of a test cluster.
@@ -159,6 +145,10 @@ impl Node {
             .append(true)
             .open(self.directory.join("output.log"))
             .expect("output file");
+        // These would override the configuration file, or make the node warn.
+        for name in inherited_variables() {
+            command.env_remove(name);
+        }
         let child = command
             .arg("serve")
             .arg("--config")
@@ -166,11 +156,6 @@ impl Node {
             // The pipe closes when the test process exits, so no node outlives its test.
             .arg("--stop-with-stdin")
             .env("RUST_BACKTRACE", "1")
-            // A node warns about unknown `BINDERY_` variables, and these are only for the tests.
-            .env_remove("BINDERY_BIN")
-            .env_remove("BINDERY_RELEASED")
-            .env_remove("BINDERY_STATIC")
-            .env_remove("BINDERY_TESTS")
             .stdin(Stdio::piped())
             .stdout(output.try_clone().expect("output file"))
             .stderr(output)

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::process::{ProcessCluster, free_port};
+use crate::ports::free_port;
+use crate::process::ProcessCluster;
 
 /// Forwards connections from [`Proxy::address`] until the process exits.
 pub struct Proxy {

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use bindery_tests::count::scaled;
 use bindery_tests::disk::SmallDisk;
 use bindery_tests::peons;
-use bindery_tests::process::{ADMIN_DN, SUFFIX, free_port};
+use bindery_tests::ports::free_port;
+use bindery_tests::process::{ADMIN_DN, SUFFIX};
 
 const IMAGE: &str = "bindery:test";
 

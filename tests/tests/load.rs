@@ -9,7 +9,8 @@ use std::time::Duration;
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::peons;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, free_port, stop_equal};
+use bindery_tests::ports::free_port;
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, stop_equal};
 use bindery_tests::proxy::Proxy;
 
 fn one() -> ProcessCluster {

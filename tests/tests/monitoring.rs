@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::http::get;
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, free_port};
+use bindery_tests::ports::free_port;
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
 use serde_json::Value;
 
 /// The time allowed for Prometheus to collect enough samples for rates.

@@ -393,7 +393,7 @@ fn remote_binds_without_tls_are_refused() {
     let node = &mut cluster.nodes[0];
     let config = node.directory.join("bindery.toml");
     let text = std::fs::read_to_string(&config).expect("the configuration");
-    let strict = bindery_tests::process::free_port();
+    let strict = bindery_tests::ports::free_port();
     let socket = node.directory.join("ldapi");
     let more = format!(
         "\"ldap://0.0.0.0:{}\", \"ldap://127.0.0.1:{strict}?require_tls\", \"ldapi://{}\"",

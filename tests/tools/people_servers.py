@@ -131,7 +131,8 @@ class People:
     def bindery(self, program: str, memory: str = "512MiB") -> tuple[int, subprocess.Popen[bytes]]:
         """Returns the port and the process of a new node that has the people."""
         port, process = self.empty_bindery(program, memory)
-        subprocess.run([program, "load", "--data", self.data(port), self.ldif], check=True, capture_output=True)
+        loader = [program, "load", "--data", self.data(port), self.ldif]
+        subprocess.run(loader, check=True, capture_output=True, env=ENVIRONMENT)
         return port, process
 
     def echo(self) -> tuple[int, subprocess.Popen[bytes]]:

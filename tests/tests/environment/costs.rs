@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, free_port};
+use bindery_tests::ports::free_port;
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
 use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::support::*;

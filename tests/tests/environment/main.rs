@@ -5,6 +5,7 @@ mod clients;
 mod costs;
 mod crowds;
 mod hung_disk;
+mod isolation;
 mod loads;
 mod password_flood;
 mod peers;

@@ -7,9 +7,8 @@ use std::time::Duration;
 use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
-use bindery_tests::process::{
-    ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, free_port, signal,
-};
+use bindery_tests::ports::free_port;
+use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
 use bindery_tests::proxy::{Proxy, in_front_of};
 use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;

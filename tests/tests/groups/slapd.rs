@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX, free_port, signal};
+use bindery_tests::ports::free_port;
+use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX, signal};
 use bindery_tests::support::{file, patience, wait_until};
 use bindery_wire::request::ChangeOperation::Replace;
 

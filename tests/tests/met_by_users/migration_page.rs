@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use bindery_tests::client::{Client, search};
-use bindery_tests::process::{ADMIN_DN, Node, ProcessCluster, SUFFIX, binary, free_port};
+use bindery_tests::ports::free_port;
+use bindery_tests::process::{ADMIN_DN, Node, ProcessCluster, SUFFIX, binary};
 
 use crate::support::*;
 
