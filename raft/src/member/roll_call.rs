@@ -33,8 +33,11 @@ impl Inner {
         let stored = running.metrics().membership_config;
         let membership = stored.membership();
         let mut answers = FuturesUnordered::new();
-        for id in membership.voter_ids() {
-            answers.extend(membership.get_node(&id).map(|member| self.await_presence(running, id, member)));
+        for (id, member) in membership.voter_ids().filter_map(|id| Some((id, membership.get_node(&id)?))) {
+            // Only a leader can record a move, so elections try both addresses (`rpc::addresses`).
+            let configured = self.others().filter(|peer| peer.name == member.name).map(|peer| &peer.address);
+            let addresses: BTreeSet<&String> = configured.chain([&member.address]).collect();
+            answers.extend(addresses.into_iter().map(|address| self.await_presence(running, id, member, address)));
         }
         let mut present = BTreeSet::new();
         while let Some(id) = answers.next().await {
@@ -47,12 +50,12 @@ impl Inner {
         false
     }
 
-    /// Returns `id` once that member takes part in consensus.
-    async fn await_presence(&self, running: &Running, id: u64, member: &Member) -> u64 {
+    /// Returns `id` once that member answers at `address`, and takes part in consensus.
+    async fn await_presence(&self, running: &Running, id: u64, member: &Member, address: &str) -> u64 {
         loop {
             let is_present = match id == running.id {
                 true => running.freshness.may_follow(),
-                false => self.find(member, &member.address).await.is_some_and(|hello| !hello.abstains),
+                false => self.find(member, address).await.is_some_and(|hello| !hello.abstains),
             };
             if is_present {
                 return id;

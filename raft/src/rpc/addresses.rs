@@ -1,7 +1,7 @@
 //! Chooses the address at which to contact a member.
 //!
-//! Addresses come from the membership, which a member updates when it moves (`member::upkeep`). If
-//! a majority moved while the cluster was down, no leader can be elected to record that. Failed
+//! Addresses come from the membership, which a member updates when it moves (`member::address`).
+//! If a majority moved while the cluster was down, no leader can be elected to record that. Failed
 //! calls therefore alternate between the membership's address and the locally configured one. A
 //! different node at either address rejects the request (`envelope`).
 

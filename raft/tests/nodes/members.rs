@@ -6,9 +6,8 @@ use crate::support::{Nodes, barrier, soon};
 use bindery_raft::{ChangeError, Role};
 use tokio::time::Instant;
 
-/// All recorded addresses are dead, and recording the new ones needs a leader.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_that_have_all_moved_find_each_other() {
+/// Returns three stopped members whose new addresses only their configurations list.
+async fn all_moved() -> Nodes {
     let mut nodes = Nodes::formed(3, |_| {}).await;
     nodes.write(0, "a=1").await;
     for node in &mut nodes.nodes {
@@ -21,6 +20,13 @@ async fn members_that_have_all_moved_find_each_other() {
             node.options.peers[at] = own[at].clone();
         }
     }
+    nodes
+}
+
+/// All recorded addresses are dead, and recording the new ones needs a leader.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_that_have_all_moved_find_each_other() {
+    let mut nodes = all_moved().await;
     nodes.start_all().await;
     nodes.write(1, "b=1").await;
     let moved = |nodes: &Nodes| {
@@ -30,6 +36,26 @@ async fn members_that_have_all_moved_find_each_other() {
         })
     };
     nodes.until("the new addresses are written down", moved).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_that_have_moved_count_as_present_before_an_election() {
+    let mut nodes = all_moved().await;
+    // These two neither campaign nor vote during the test, so no leader records an address.
+    for node in &mut nodes.nodes[1..] {
+        (node.options.leader_lease, node.options.election_ms) = (true, (60_000, 61_000));
+    }
+    nodes.start_all().await;
+    nodes.all_members().await;
+    let lost = tokio::time::timeout(Duration::from_secs(5), nodes.cluster(0).quorum_lost()).await;
+    assert!(lost.is_err(), "{lost:?}");
+    let recorded = nodes.cluster(0).status().members;
+    assert!(recorded.iter().zip(&nodes.nodes).all(|(member, node)| member.address != node.options.advertise));
+
+    for node in &mut nodes.nodes[1..] {
+        node.kill().await;
+    }
+    tokio::time::timeout_at(soon(), nodes.cluster(0).quorum_lost()).await.expect("a real outage is noticed");
 }
 
 /// The moved node knows an outdated leader or none, and the current leader cannot reach it.
