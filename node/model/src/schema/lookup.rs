@@ -8,26 +8,54 @@ use hashbrown::{Equivalent, HashMap};
 pub(super) const MAX_NAME_BYTES: usize = 128;
 
 #[derive(Debug, Clone)]
-pub(super) struct NameMap<Id>(HashMap<Name, Id, BuildHasherDefault<NameHasher>>);
+pub(super) struct NameMap<Id> {
+    /// Indexed by [`frequent_slot`].
+    frequent: [Option<Id>; 4],
+    others: HashMap<Name, Id, BuildHasherDefault<NameHasher>>,
+}
 
 impl<Id> Default for NameMap<Id> {
     fn default() -> Self {
-        Self(HashMap::default())
+        Self { frequent: Default::default(), others: HashMap::default() }
     }
 }
 
 impl<Id: Copy> NameMap<Id> {
     /// Looks up a name, ignoring case.
+    #[inline]
     pub(super) fn get(&self, name: &[u8]) -> Option<Id> {
-        self.0.get(&NameRef(name)).copied()
+        frequent_slot(name).map_or_else(|| self.get_other(name), |slot| self.frequent[slot])
+    }
+
+    #[inline(never)]
+    fn get_other(&self, name: &[u8]) -> Option<Id> {
+        self.others.get(&NameRef(name)).copied()
     }
 
     pub(super) fn insert(&mut self, name: &str, id: Id) {
-        self.0.insert(Name(name.to_ascii_lowercase().into_bytes().into_boxed_slice()), id);
+        match frequent_slot(name.as_bytes()) {
+            Some(slot) => self.frequent[slot].replace(id),
+            None => self.others.insert(Name(name.to_ascii_lowercase().into_bytes().into_boxed_slice()), id),
+        };
     }
 
     pub(super) fn remove(&mut self, name: &str) {
-        self.0.remove(&NameRef(name.as_bytes()));
+        match frequent_slot(name.as_bytes()) {
+            Some(slot) => self.frequent[slot].take(),
+            None => self.others.remove(&NameRef(name.as_bytes())),
+        };
+    }
+}
+
+/// Nearly all DNs consist of these four types, and a group has thousands of DNs.
+#[inline]
+fn frequent_slot(name: &[u8]) -> Option<usize> {
+    match name {
+        [b'c' | b'C', b'n' | b'N'] => Some(0),
+        [b'd' | b'D', b'c' | b'C'] => Some(1),
+        [b'o' | b'O', b'u' | b'U'] => Some(2),
+        [b'u' | b'U', b'i' | b'I', b'd' | b'D'] => Some(3),
+        _ => None,
     }
 }
 
@@ -108,5 +136,25 @@ fn words_are_converted_like_single_bytes() {
     for (a, b) in (0..=u8::MAX).flat_map(|a| (0..=u8::MAX).map(move |b| (a, b))) {
         let bytes = [a, b, a, a, b, b, a, b];
         assert_eq!(lower_case(bytes).to_ne_bytes(), bytes.map(|byte| byte.to_ascii_lowercase()));
+    }
+}
+
+#[cfg(test)]
+proptest::proptest! {
+    #[test]
+    fn all_names_behave_as_in_a_map_of_lower_case_keys(
+        steps in proptest::collection::vec(("(?i-u)cn|dc|ou|uid|o|sn|uidNumber", proptest::bool::ANY), 0..60),
+    ) {
+        let (mut map, mut model) = (NameMap::default(), std::collections::BTreeMap::new());
+        for (id, (name, inserts)) in steps.iter().enumerate() {
+            let before = map.get(name.as_bytes());
+            if *inserts {
+                map.insert(name, id);
+                assert_eq!(before, model.insert(name.to_ascii_lowercase(), id));
+            } else {
+                map.remove(name);
+                assert_eq!(before, model.remove(&name.to_ascii_lowercase()));
+            }
+        }
     }
 }
