@@ -98,6 +98,10 @@ def dereference(name: str, *wanted: str) -> bytes:
     return control("1.3.6.1.4.1.4203.666.5.16", element(0x30, text(name), element(0x30, *map(text, wanted))))
 
 
+def matched_values(*items: bytes) -> bytes:
+    return control("1.2.826.0.1.3344810.2.3", *items)
+
+
 def refresh_and_persist() -> bytes:
     return control("1.3.6.1.4.1.4203.1.9.1.1", b"\x0a\x01\x03")
 

@@ -157,9 +157,9 @@ impl Picker {
                     rights.on_value(description.id, &description.options, value, view.schema()).has(Rights::READ)
                         && selection.selects_value(&description, value, view.schema())
                 };
-                put_some(view, id, attribute, kind, is_sent, &mut self.made)?;
+                put_some(view, id, attribute, kind, selection, is_sent, &mut self.made)?;
             }
-            None => match respelled(view, kind, attribute.values()) {
+            None => match view.respelled_set(kind, attribute.values()) {
                 None => attribute.put_ber(kind.name(), &mut self.made),
                 Some(set) => {
                     attribute.put_ber_head(kind.name(), set.len(), &mut self.made);
@@ -177,12 +177,14 @@ impl Picker {
     }
 }
 
-/// Appends the values that `is_sent` accepts. Leaves the attribute out if there are none.
+/// Appends the values that `is_sent` accepts, which `selection` must select. Leaves the attribute
+/// out if there are none.
 fn put_some(
     view: &ReadView,
     id: u64,
     attribute: &StoredAttribute<'_>,
     attribute_type: &AttributeType,
+    selection: &Selection,
     is_sent: impl Fn(&[u8]) -> bool,
     out: &mut Vec<u8>,
 ) -> Result<(), DirectoryError> {
@@ -195,7 +197,10 @@ fn put_some(
     };
     match attribute.out_of_line() {
         None => attribute.values().any(&mut put),
-        Some(_) => out_of_line::any_of(&view.store, id, attribute, &mut put)?,
+        Some(_) => match selection.named_values(attribute_type) {
+            Some(normals) => out_of_line::any_among(&view.store, id, attribute, &normals, &mut put)?,
+            None => out_of_line::any_of(&view.store, id, attribute, &mut put)?,
+        },
     };
     if !set.is_empty() {
         attribute.put_ber_head(attribute_type.name(), set.len(), out);
@@ -219,24 +224,12 @@ fn put_large(
         set_bytes.ok_or_else(|| DirectoryError::inconsistent(format!("entry {id}: absurd size of {name}")))?;
     attribute.put_ber_head(name, set_bytes, out);
     out_of_line::put_ber(&view.store, id, attribute, size, out)?;
-    if let Some(set) = respelled(view, attribute_type, Values::new(&out[out.len() - set_bytes..])) {
+    if let Some(set) = view.respelled_set(attribute_type, Values::new(&out[out.len() - set_bytes..])) {
         out.truncate(start);
         attribute.put_ber_head(name, set.len(), out);
         out.extend_from_slice(&set);
     }
     Ok(())
-}
-
-/// Encodes `values` as clients see them. Returns `None` if they are stored that way.
-fn respelled(view: &ReadView, attribute: &AttributeType, values: Values<'_>) -> Option<Vec<u8>> {
-    if !view.respells_any(attribute, values.clone()) {
-        return None;
-    }
-    let mut set = Vec::new();
-    for value in values {
-        put_value(view.respelled(attribute, value).as_deref().unwrap_or(value), &mut set);
-    }
-    Some(set)
 }
 
 /// One value that has been followed.

@@ -2,8 +2,8 @@
 
 use crate::tree::well_known::EXTENSIBLE_OBJECT;
 use bindery_model::entry::{AttributeDescription, covers_options};
-use bindery_model::filter::{AttributeTest, EntryValues, Filter, ResolvedFilter, Tri};
-use bindery_model::schema::{AttrId, ObjectClass, Schema};
+use bindery_model::filter::{Assertion, AttributeTest, EntryValues, Filter, ResolvedFilter, Tri};
+use bindery_model::schema::{AttrId, AttributeType, ObjectClass, Schema};
 
 /// The requested attributes, resolved against a schema.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -87,6 +87,29 @@ impl Selection {
     /// Returns whether a value of a selected attribute is selected too.
     pub(crate) fn selects_value(&self, attribute: &AttributeDescription, value: &[u8], schema: &Schema) -> bool {
         self.matched.as_ref().is_none_or(|filter| filter.evaluate(schema, &Single(attribute, value)) == Tri::True)
+    }
+
+    /// Returns the normal forms of all values of this type that can be selected, if the request
+    /// names each of them.
+    pub(super) fn named_values(&self, kind: &AttributeType) -> Option<Vec<&[u8]>> {
+        let items = match self.matched.as_ref()? {
+            ResolvedFilter::Or(items) => items,
+            only => std::slice::from_ref(only),
+        };
+        let mut normals = Vec::new();
+        for item in items {
+            match item {
+                ResolvedFilter::Undefined => {}
+                ResolvedFilter::Item { attribute, .. } if !attribute.has_id(kind.id) => {}
+                ResolvedFilter::Item { assertion: Assertion::Equality { rule, key }, .. }
+                    if kind.equality == Some(*rule) =>
+                {
+                    normals.push(key.as_slice());
+                }
+                _ => return None,
+            }
+        }
+        Some(normals)
     }
 
     fn add(&mut self, description: &AttributeDescription, schema: &Schema) {

@@ -6,7 +6,7 @@
 use crate::settings::is_respelled;
 use crate::state::view::ReadView;
 use bindery_model::dn::Dn;
-use bindery_model::entry_codec::Values;
+use bindery_model::entry_codec::{Values, put_value};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::AttributeType;
 use bindery_model::syntax::Syntax;
@@ -23,18 +23,26 @@ impl ReadView {
         Dn::respelled(dn, self.config.settings.in_force().escape, &self.config.schema)
     }
 
-    /// Returns whether clients see any of `values` changed.
-    pub(super) fn respells_any(&self, attribute: &AttributeType, mut values: Values<'_>) -> bool {
+    /// Encodes `values` as clients see them. Returns `None` if they are stored that way.
+    pub(super) fn respelled_set(&self, attribute: &AttributeType, values: Values<'_>) -> Option<Vec<u8>> {
         let changes = |value| self.respelled(attribute, value).is_some();
-        let escape = self.config.settings.in_force().escape;
-        let unusual = |dns| Dn::unusual(dns, escape, self.schema());
-        match attribute.syntax {
-            Syntax::DistinguishedName => unusual(values).any(changes),
-            Syntax::NameAndOptionalUid if !values.clone().any(|own| own.ends_with(b"'B")) => {
-                unusual(values).any(changes)
-            }
-            _ => is_respelled(attribute, self.schema()) && values.any(changes),
+        let (escape, schema) = (self.config.settings.in_force().escape, self.schema());
+        let are_dns = match attribute.syntax {
+            Syntax::DistinguishedName => true,
+            Syntax::NameAndOptionalUid => !values.clone().any(|own| own.ends_with(b"'B")),
+            _ => false,
+        };
+        let changes_any = match are_dns {
+            true => Dn::unusual(values.clone(), escape, schema).any(changes),
+            false => is_respelled(attribute, schema) && values.clone().any(changes),
+        };
+        let mut set = changes_any.then(|| Vec::with_capacity(values.encoded_bytes()))?;
+        if are_dns {
+            Dn::spell_each(values, escape, schema, |dn| put_value(dn, &mut set));
+        } else {
+            values.for_each(|value| put_value(self.respelled(attribute, value).as_deref().unwrap_or(value), &mut set));
         }
+        Some(set)
     }
 
     /// Returns `None` if clients see `value` unchanged.

@@ -4,6 +4,7 @@ use super::search::Ask;
 use super::*;
 use crate::command::ChangeKind::{Add, Delete, Replace};
 use crate::tree::out_of_line::Large;
+use crate::tree::scope::Scope;
 use crate::tree::stored;
 use crate::tree::tables;
 use proptest::prelude::*;
@@ -80,6 +81,43 @@ fn reads_treat_a_large_group_like_a_small_one() {
     };
     while walk.step(&mut |_, entry| count(entry)).unwrap() {}
     assert_eq!(walked, 1_000);
+}
+
+#[test]
+fn matched_values_come_once_each_and_in_their_stored_order() {
+    let mut node = group(&members(0..1));
+    let long = "z".repeat(2_000);
+    let units: Vec<_> = (100..400).map(|number| format!("Unit {number}")).chain([long.clone()]).collect();
+    node.modify(GROUP, &[(Add, "ou", &strs(&units)), (Add, "ou;lang-de", &strs(&units))]).unwrap();
+    assert_eq!(large(&node, GROUP).len(), 2);
+    for (items, expected) in [
+        ("(ou=unit 300)(ou=UNIT  200)(ou=unit 200)(ou=none)", &["Unit 200", "Unit 300"][..]),
+        ("(name=unit 200)(unknown=unit 201)(o=unit 202)(cn=*)", &["Unit 200"]),
+        ("(ou=unit 200)(ou=*399)", &["Unit 200", "Unit 399"]),
+        ("(ou:caseExactMatch:=Unit 200)(ou:caseExactMatch:=unit 201)", &["Unit 200"]),
+        ("(:caseIgnoreMatch:=unit 200)", &["Unit 200"]),
+        ("(ou;lang-de=unit 200)", &[]),
+        ("(cn=*)", &[]),
+        (&format!("(ou={long})"), &[&long]),
+    ] {
+        let ask = Ask { base: GROUP, matched_values: Some(&format!("(|{items})")), ..Ask::default() };
+        let (_, attributes) = ask.run(&node.view()).unwrap().0.remove(0);
+        let found = attributes.into_iter().filter(|(name, _)| name == "ou").flat_map(|(_, values)| values);
+        assert_eq!(found.collect::<Vec<_>>(), expected, "{items}");
+    }
+}
+
+#[test]
+fn matching_one_value_does_not_read_the_others() {
+    let node = group(&members(0..10_000));
+    let [all, one] = ["(member=*)", &format!("(member={})", member(7))].map(|item| {
+        let before = node.directory.store_stats().cache.hits;
+        Ask { base: GROUP, scope: Scope::Base, matched_values: Some(item), ..Ask::default() }
+            .run(&node.view())
+            .unwrap();
+        node.directory.store_stats().cache.hits - before
+    });
+    assert!(one * 4 < all, "{one} and {all} lookups");
 }
 
 #[test]

@@ -65,6 +65,7 @@ pub struct Ask<'a> {
     pub resume_after: Option<u64>,
     pub for_replica: bool,
     pub memo: Option<&'a PlanMemo>,
+    pub matched_values: Option<&'a str>,
 }
 
 impl Default for Ask<'_> {
@@ -84,6 +85,7 @@ impl Default for Ask<'_> {
             resume_after: None,
             for_replica: false,
             memo: None,
+            matched_values: None,
         }
     }
 }
@@ -92,12 +94,13 @@ impl Ask<'_> {
     pub fn with_request<T>(&self, then: impl FnOnce(&SearchRequest<'_>) -> T) -> T {
         let filter = Filter::parse(self.filter).unwrap();
         let attributes: Vec<&[u8]> = self.attributes.iter().map(|name| name.as_bytes()).collect();
+        let matched = self.matched_values.map(|text| Filter::parse(text).unwrap());
         // The node gives every search a memo.
         let fresh = PlanMemo::default();
         let request = SearchRequest {
             for_replica: self.for_replica,
             memo: self.memo.or(Some(&fresh)),
-            extras: Default::default(),
+            extras: crate::Extras { matched_values: matched.as_ref(), ..Default::default() },
             base: self.base,
             scope: self.scope,
             filter: &filter,

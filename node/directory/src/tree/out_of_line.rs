@@ -15,6 +15,7 @@ use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttributeType, Schema};
 use bindery_model::syntax::Syntax;
 use bindery_store::Cursor;
+use std::collections::BTreeSet;
 
 /// An attribute with more values than this moves out of line.
 const COUNT_MAX: usize = 256;
@@ -199,6 +200,19 @@ pub(crate) fn any_of(
     visit: impl FnMut(&[u8]) -> bool,
 ) -> Result<bool, DirectoryError> {
     any_value(records, &prefix_of(id, attribute), visit)
+}
+
+/// Works like [`any_of`], but reads only the values with these normal forms.
+pub(crate) fn any_among(
+    records: &impl Records,
+    id: u64,
+    attribute: &StoredAttribute<'_>,
+    normals: &[&[u8]],
+    mut visit: impl FnMut(&[u8]) -> bool,
+) -> Result<bool, DirectoryError> {
+    let prefix = prefix_of(id, attribute);
+    let keys: BTreeSet<_> = normals.iter().map(|normal| tables::value_key(&prefix, Ok(normal))).collect();
+    keys.iter().try_fold(false, |found, key| Ok(found || records.record(VALUES, key, &mut visit)?.unwrap_or(false)))
 }
 
 /// Returns whether the attribute has a value that `rule` normalises to `normal` and that `visit`

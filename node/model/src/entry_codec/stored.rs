@@ -310,6 +310,11 @@ impl<'a> Values<'a> {
     pub fn new(encoded: &'a [u8]) -> Self {
         Values { rest: encoded }
     }
+
+    /// Returns the size of the remaining values in their wire encoding.
+    pub fn encoded_bytes(&self) -> usize {
+        self.rest.len()
+    }
 }
 
 impl<'a> Iterator for Values<'a> {

@@ -42,6 +42,40 @@ impl Dn {
         })
     }
 
+    /// Passes each of `texts` to `visit`, as [`Dn::respelled`] leaves it. Siblings that follow
+    /// each other share the work on their parent's DN.
+    pub fn spell_each<'t>(
+        texts: impl Iterator<Item = &'t [u8]>,
+        escape: Escape,
+        schema: &Schema,
+        mut visit: impl FnMut(&[u8]),
+    ) {
+        let (mut plain, mut last_parent): (&[u8], &[u8]) = (&[], &[]);
+        let (mut spelled, mut spelled_parent) = (Vec::new(), None);
+        for text in texts {
+            if is_plain(text, plain, escape, schema) {
+                plain = text;
+                visit(text);
+                continue;
+            }
+            spelled.clear();
+            if is_within_limits(text)
+                && let Some(parent) = transcribe_rdn(text, escape, schema, &mut spelled)
+                && (spelled.is_ascii() || str::from_utf8(&spelled).is_ok())
+            {
+                if parent != last_parent {
+                    (last_parent, spelled_parent) = (parent, transcribed(parent, escape, schema));
+                }
+                if let Some(parent) = &spelled_parent {
+                    spelled.extend_from_slice(parent.as_bytes());
+                    visit(&spelled);
+                    continue;
+                }
+            }
+            visit(Dn::respelled(text, escape, schema).as_ref().map_or(text, String::as_bytes));
+        }
+    }
+
     /// Replaces each attribute type with its primary name, which clients display and compare.
     /// Values and unknown types are left unchanged.
     pub fn with_primary_names(&self, schema: &Schema) -> Dn {
@@ -105,7 +139,8 @@ static IS_SPECIAL: [bool; 256] = {
 /// Recognises the usual DN, which needs no other spelling. Every DN in an answer passes
 /// through here, so this makes one pass and does not allocate. `known` is empty or a plain DN, in
 /// which every comma is a separator.
-#[inline]
+// Left to itself, the compiler makes a call for each member of a group.
+#[inline(always)]
 fn is_plain(mut text: &[u8], known: &[u8], escape: Escape, schema: &Schema) -> bool {
     loop {
         text = match text {
@@ -153,26 +188,36 @@ fn transcribed(mut text: &[u8], escape: Escape, schema: &Schema) -> Option<Strin
     }
     let mut out = Vec::with_capacity(text.len());
     loop {
-        let (name, rest) = split_type(text)?;
-        if matches!(rest, [] | [b' ' | b',', ..]) {
-            return None;
+        text = transcribe_rdn(text, escape, schema, &mut out)?;
+        if text.is_empty() {
+            return String::from_utf8(out).ok();
         }
-        out.extend_from_slice(schema.attribute(name)?.name().as_bytes());
-        out.push(b'=');
-        text = rest;
-        text = loop {
-            let (literal, rest) = split_literal(text);
-            out.extend_from_slice(literal);
-            text = match rest {
-                [b'\\', b',', rest @ ..] | [b'\\', b'2', b'C' | b'c', rest @ ..] => rest,
-                _ if literal.ends_with(b" ") => return None,
-                [b',', b' ', rest @ ..] | [b',', rest @ ..] => break rest,
-                [] => return String::from_utf8(out).ok(),
-                _ => return None,
-            };
-            out.extend_from_slice(if escape == Escape::Hex { br"\2C" } else { br"\," });
+    }
+}
+
+/// Appends the first RDN of `text` and its comma to `out`, without checking for UTF-8. Returns the
+/// parent's DN, or `None` if `text` needs the parser.
+#[inline]
+fn transcribe_rdn<'t>(text: &'t [u8], escape: Escape, schema: &Schema, out: &mut Vec<u8>) -> Option<&'t [u8]> {
+    let (name, mut text) = split_type(text)?;
+    if matches!(text, [] | [b' ' | b',', ..]) {
+        return None;
+    }
+    out.extend_from_slice(schema.attribute(name)?.name().as_bytes());
+    out.push(b'=');
+    loop {
+        let (literal, rest) = split_literal(text);
+        out.extend_from_slice(literal);
+        text = match rest {
+            [b'\\', b',', rest @ ..] | [b'\\', b'2', b'C' | b'c', rest @ ..] => rest,
+            _ if literal.ends_with(b" ") => return None,
+            [b',', b' ', parent @ ..] | [b',', parent @ ..] => {
+                out.push(b',');
+                return (!parent.is_empty()).then_some(parent);
+            }
+            _ => return rest.is_empty().then_some(rest),
         };
-        out.push(b',');
+        out.extend_from_slice(if escape == Escape::Hex { br"\2C" } else { br"\," });
     }
 }
 
@@ -196,6 +241,21 @@ mod tests {
         }
 
         #[test]
+        fn earlier_dns_do_not_change_a_spelling(texts in proptest::collection::vec(
+            proptest::string::bytes_regex(
+                r"(cn|CN|CN|x)=(a|a|é|a\\, b|a |a\\|a\+sn=b|(?-u:\xff)|)((,|,|,|, |;)(o=x|O=x|O=x|O=y|O=#x|)){0,2}",
+            ).unwrap(),
+            0..50,
+        )) {
+            for escape in [Escape::Character, Escape::Hex] {
+                let mut together = Vec::new();
+                Dn::spell_each(texts.iter().map(Vec::as_slice), escape, &SCHEMA, |dn| together.push(dn.to_vec()));
+                let alone = |text: &Vec<u8>| Dn::respelled(text, escape, &SCHEMA).map_or(text.clone(), Vec::from);
+                assert_eq!(together, texts.iter().map(alone).collect::<Vec<_>>());
+            }
+        }
+
+        #[test]
         fn earlier_dns_do_not_change_which_are_unusual(
             texts in proptest::collection::vec(r"(cn|cn|CN)=(a|a|a |a\\|)((,|,|, |;)(o|o|O)=(x|x|#x)){0,3}", 0..50),
         ) {
@@ -211,6 +271,13 @@ mod tests {
     fn exported_dns_need_only_one_pass() {
         let spelled = transcribed(br"CN=Sales\2C West, OU=Teams,DC=example", Escape::Character, &SCHEMA);
         assert_eq!(spelled.as_deref(), Some(r"cn=Sales\, West,ou=Teams,dc=example"));
+    }
+
+    #[test]
+    fn text_that_ends_with_a_separator_is_left_alone() {
+        for text in ["CN=a,", "CN=a, ", "CN=a,O=x,"] {
+            assert_eq!(Dn::respelled(text.as_bytes(), Escape::Character, &SCHEMA), None, "{text}");
+        }
     }
 
     #[test]
