@@ -4,7 +4,7 @@ use super::closures::Closures;
 use super::dynamic::DynamicGroups;
 use super::known::{Depth, Known, KnownMembers, MemberSource};
 use super::rules::{GroupKind, Link};
-use super::source::GroupSource;
+use super::source::{CLASSES_READ_MAX, GroupSource};
 use super::url::MemberUrl;
 use crate::error::DirectoryError;
 use crate::index::IndexTypes;
@@ -13,13 +13,14 @@ use crate::index::posting::{self, KeyRange, Peek};
 use crate::index::record::{Kind, ORDERED_MAX, record_key};
 use crate::tree::dit::{self, Resolved};
 use crate::tree::full_entry;
+use crate::tree::memo::Memo;
 use crate::tree::records::Records;
 use crate::tree::scope::Scope;
 use crate::tree::tables::ROOT_ID;
 use bindery_model::dn::NormDn;
 use bindery_model::filter::{AttributeTest, EntryValues};
 use bindery_model::matching::MatchingRule;
-use bindery_model::schema::AttrId;
+use bindery_model::schema::{AttrId, ObjectClassId};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -56,6 +57,8 @@ pub(crate) struct Groups<'a, R> {
     cache: &'a GroupCache,
     visibility: Option<&'a dyn Visibility>,
     remembered: RefCell<BTreeMap<u64, Rc<BTreeSet<u64>>>>,
+    /// Whether an entry has the class of a kind of group.
+    classes: Memo<ObjectClassId, bool>,
     /// Those of the search, and the log index of this version.
     closures: Option<(&'a Closures, u64)>,
     known: Option<KnownMembers<'a>>,
@@ -67,7 +70,8 @@ impl<'a, R: Records> Groups<'a, R> {
         cache: &'a GroupCache,
         visibility: Option<&'a dyn Visibility>,
     ) -> Self {
-        Groups { source, cache, visibility, remembered: RefCell::default(), closures: None, known: None }
+        let (remembered, classes) = Default::default();
+        Groups { source, cache, visibility, remembered, classes, closures: None, known: None }
     }
 
     /// Keeps nested groups in `closures`. The records must be the version at log index `version`.
@@ -106,8 +110,11 @@ impl<'a, R: Records> Groups<'a, R> {
         let Some(name) = self.normalize(&(member.dn)()?) else { return Ok(groups) };
         for kind in self.listing_kinds()? {
             for key in self.keys(kind, &name, member.values) {
-                for group in self.source.those_of_kind(&self.listing(kind, &key)?, kind)?.iter_from(0) {
-                    if self.reaches(group, kind, &name)? {
+                let listing = self.listing(kind, &key)?;
+                let is_sifted = listing.len() > CLASSES_READ_MAX;
+                let listing = if is_sifted { self.source.those_of_kind(&listing, kind)? } else { listing };
+                for group in listing.iter_from(0) {
+                    if (is_sifted || self.is_of_kind(group, kind)?) && self.reaches(group, kind, &name)? {
                         groups.insert(group);
                     }
                 }
@@ -341,6 +348,10 @@ impl<'a, R: Records> Groups<'a, R> {
             }
         }
         Ok(IdSet::from_sorted(found))
+    }
+
+    fn is_of_kind(&self, id: u64, kind: &GroupKind) -> Result<bool, DirectoryError> {
+        self.classes.get_or_find(id, kind.class, || self.source.is_of_kind(id, kind))
     }
 
     /// Returns whether the values of `group` can mean the entry `name`.

@@ -17,7 +17,7 @@ use bindery_model::schema::Schema;
 use bindery_store::TreeId;
 
 /// If more entries list a member, the index is the faster way to tell which are groups.
-const CLASSES_READ_MAX: u64 = 4;
+pub(super) const CLASSES_READ_MAX: u64 = 4;
 
 /// The parts of a version that membership depends on.
 pub(crate) struct GroupSource<'a, R> {

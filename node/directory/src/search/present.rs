@@ -14,6 +14,7 @@ use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
 use crate::tree::dit;
 use crate::tree::full_entry::FullEntry;
+use crate::tree::memo::Memo;
 use crate::tree::records::Published;
 use crate::tree::stored;
 use crate::tree::tables::ROOT_ID;
@@ -49,6 +50,7 @@ pub(super) struct Presenter<'a> {
     wide: &'a OnceLock<Option<WideFilter>>,
     pub(super) selection: Selection,
     groups: Option<Groups<'a, Published>>,
+    group_dns: Memo<(), Vec<u8>>,
     pub(super) tests_groups: bool,
     tests_inherited: bool,
     selects_inherited: bool,
@@ -77,6 +79,7 @@ impl<'a> Presenter<'a> {
             wide,
             selection,
             groups: view.groups_for(asker, request.memo),
+            group_dns: Memo::default(),
             tests_groups,
             tests_inherited,
             selects_inherited,
@@ -306,7 +309,7 @@ impl<'a> Presenter<'a> {
         {
             let values = self.values(shown);
             for group in groups.of(&Member { id: Some(shown.id), dn: &|| Ok(dn.to_owned()), values: &values })? {
-                push(groups.source.rules.member_of, self.dn_value(group)?);
+                push(groups.source.rules.member_of, self.group_dns.get_or_find(group, (), || self.dn_value(group))?);
             }
             values.failure().map_or(Ok(()), Err)?;
         }

@@ -9,13 +9,14 @@
 //!   `full_entry` makes them visible to filters.
 //! * `stamp` derives operational attribute values from a command's stamp and log `position`.
 //!   `virtuals` are the attributes that are computed on read.
-//! * `last` keeps what was parsed from entries across versions.
+//! * `last` keeps what was parsed from entries across versions. A `memo` lasts for one request.
 
 pub(crate) mod backlog;
 pub(crate) mod description;
 pub(crate) mod dit;
 pub(crate) mod full_entry;
 pub(crate) mod last;
+pub(crate) mod memo;
 pub(crate) mod name;
 pub(crate) mod name_cache;
 pub(crate) mod naming_context;

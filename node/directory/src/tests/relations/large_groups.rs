@@ -74,6 +74,21 @@ fn testing_the_members_takes_no_lookups() {
 }
 
 #[test]
+fn people_in_one_answer_share_the_lookups_of_their_groups() {
+    let (mut node, second) = (with_group(600), format!("cn=second,{TOP}"));
+    let all: Vec<_> = (0..600).map(person).collect();
+    node.add_group(&second, &strs(&all));
+    let no_group = [("objectClass", &["device", "extensibleObject"][..]), ("member", &strs(&all))];
+    node.add(&format!("cn=printer,{TOP}"), &no_group).unwrap();
+    let before = node.directory.store_stats().cache.hits;
+    let (found, _) = Ask { filter: "(uid=*)", attributes: &["memberOf"], ..Ask::default() }.run(&node.view()).unwrap();
+    let lookups = node.directory.store_stats().cache.hits - before;
+    assert_eq!(found.iter().filter(|(_, attributes)| attributes[0].1 == [GROUP, &second]).count(), 600);
+    // Each person still needs a lookup in the index of members.
+    assert!(lookups < 600 * 3, "{lookups}");
+}
+
+#[test]
 fn remembered_members_are_subject_to_access_rules() {
     let mut node = with_group(400);
     for level in [3, 4] {
