@@ -36,7 +36,8 @@ fn put_header(tag: u8, content: usize, out: &mut Vec<u8>) {
 }
 
 /// Appends `value` as one member of a SET OF AttributeValue.
-#[inline]
+// This runs for each member of a group, and the compiler would make it a call.
+#[inline(always)]
 pub fn put_value(value: &[u8], out: &mut Vec<u8>) {
     match u8::try_from(value.len()) {
         Ok(length @ ..0x80) => out.extend_from_slice(&[OCTET_STRING, length]),

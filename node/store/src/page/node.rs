@@ -149,6 +149,8 @@ impl<'a> Node<'a> {
         out.extend_from_slice(self.suffix(index));
     }
 
+    // A scan runs this for each record, and the compiler would make it a call.
+    #[inline(always)]
     pub fn value(self, index: usize) -> CellValue<'a> {
         let (offset, length, _) = self.slot(index);
         let word = get_u16(self.bytes, offset);
