@@ -289,8 +289,20 @@ impl Drop for Node {
 }
 
 pub fn signal(pid: u32, signal: rustix::process::Signal) {
-    let pid = rustix::process::Pid::from_raw(pid as i32).expect("a process id is not 0");
-    rustix::process::kill_process(pid, signal).expect("the process exists");
+    let target = rustix::process::Pid::from_raw(pid as i32).expect("a process id is not 0");
+    rustix::process::kill_process(target, signal).expect("the process exists");
+    // The kernel hands the signal to one thread. Until that one gets a core, the others work on.
+    let sent = Instant::now();
+    while signal == rustix::process::Signal::STOP && is_running(pid) {
+        assert!(sent.elapsed() < Duration::from_secs(30), "process {pid} does not stop");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Returns false if the process is paused or has ended.
+fn is_running(pid: u32) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S', 'D']))
 }
 
 /// Creates a CA and certificates for every node, for `admin` and for `viewer`.
