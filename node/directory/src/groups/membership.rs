@@ -4,7 +4,7 @@ use super::closures::Closures;
 use super::dynamic::DynamicGroups;
 use super::known::{Depth, Known, KnownMembers, MemberSource};
 use super::rules::{GroupKind, Link};
-use super::source::{CLASSES_READ_MAX, GroupSource};
+use super::source::GroupSource;
 use super::url::MemberUrl;
 use crate::error::DirectoryError;
 use crate::index::IndexTypes;
@@ -111,10 +111,8 @@ impl<'a, R: Records> Groups<'a, R> {
         for kind in self.listing_kinds()? {
             for key in self.keys(kind, &name, member.values) {
                 let listing = self.listing(kind, &key)?;
-                let is_sifted = listing.len() > CLASSES_READ_MAX;
-                let listing = if is_sifted { self.source.those_of_kind(&listing, kind)? } else { listing };
-                for group in listing.iter_from(0) {
-                    if (is_sifted || self.is_of_kind(group, kind)?) && self.reaches(group, kind, &name)? {
+                for group in self.source.those_of_kind(&listing, kind, |id| self.is_of_kind(id, kind))?.iter_from(0) {
+                    if self.reaches(group, kind, &name)? {
                         groups.insert(group);
                     }
                 }

@@ -17,7 +17,7 @@ use bindery_model::schema::Schema;
 use bindery_store::TreeId;
 
 /// If more entries list a member, the index is the faster way to tell which are groups.
-pub(super) const CLASSES_READ_MAX: u64 = 4;
+const CLASSES_READ_MAX: u64 = 4;
 
 /// The parts of a version that membership depends on.
 pub(crate) struct GroupSource<'a, R> {
@@ -46,7 +46,9 @@ impl<R: Records> GroupSource<'_, R> {
 
     /// Returns those of `ids` that are groups of any kind.
     pub(crate) fn groups_among(&self, ids: &IdSet) -> Result<IdSet, DirectoryError> {
-        self.rules.kinds.iter().try_fold(IdSet::Empty, |found, kind| Ok(found.or(&self.those_of_kind(ids, kind)?)))
+        self.rules.kinds.iter().try_fold(IdSet::Empty, |found, kind| {
+            Ok(found.or(&self.those_of_kind(ids, kind, |id| self.is_of_kind(id, kind))?))
+        })
     }
 
     /// Returns the index and the key that list all groups of this kind.
@@ -56,7 +58,13 @@ impl<R: Records> GroupSource<'_, R> {
         Some((tree, record_key(Kind::Equality, schema.object_class_by_id(kind.class)?.oid.as_bytes())))
     }
 
-    pub(super) fn those_of_kind(&self, ids: &IdSet, kind: &GroupKind) -> Result<IdSet, DirectoryError> {
+    /// Returns those of `ids` that are groups of this kind. Asks `is_of_kind` if they are few.
+    pub(super) fn those_of_kind(
+        &self,
+        ids: &IdSet,
+        kind: &GroupKind,
+        is_of_kind: impl Fn(u64) -> Result<bool, DirectoryError>,
+    ) -> Result<IdSet, DirectoryError> {
         if ids.len() > CLASSES_READ_MAX
             && let Some((tree, key)) = self.class_list(kind)
         {
@@ -64,7 +72,7 @@ impl<R: Records> GroupSource<'_, R> {
         }
         let mut groups = Vec::new();
         for id in ids.iter_from(0) {
-            groups.extend(self.is_of_kind(id, kind)?.then_some(id));
+            groups.extend(is_of_kind(id)?.then_some(id));
         }
         Ok(IdSet::from_sorted(groups))
     }
