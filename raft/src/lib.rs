@@ -25,6 +25,7 @@ mod errands;
 mod error;
 mod files;
 mod freshness;
+mod joint;
 mod log;
 mod machine;
 mod member;

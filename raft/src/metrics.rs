@@ -24,6 +24,11 @@ pub(crate) fn last_contact(metrics: &Metrics, id: u64) -> Option<Duration> {
     Some(at.elapsed())
 }
 
+/// Returns the last index that member `id` is known to have synced.
+pub(crate) fn matched_index(metrics: &Metrics, id: u64) -> Option<u64> {
+    metrics.replication.as_ref()?.get(&id)?.map(|entry| entry.index)
+}
+
 /// Returns whether the leader has heard from a quorum within `age`. openraft keeps a leader that
 /// has lost its quorum, although it can commit nothing.
 pub(crate) fn hears_quorum(metrics: &Metrics, me: u64, age: Duration) -> bool {

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use openraft::async_runtime::{Select2, Select3, Select4};
-use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 use openraft_rt::deterministic_rng::DeterministicRng;
+use openraft_rt_tokio::TokioRuntime;
 
 /// Only used to name and seed the generator.
 type Seeder = DeterministicRng<TokioRuntime>;

@@ -9,6 +9,7 @@ use openraft::vote::RaftLeaderId;
 use openraft::{OptionalSend, RaftTypeConfig, impls};
 use serde::{Deserialize, Serialize};
 
+use crate::joint::Step;
 use crate::position::{LogPosition, Stamp};
 
 /// A proposed payload with the leader's stamp.
@@ -90,7 +91,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = impls::leader_id_adv::LeaderId<u64, u64>;
     type Vote = impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Command, u64, Member>;
+    type Membership = Membership;
+    type MembershipEdit = Step<Member>;
+    type Payload = openraft::EntryPayload<Command, Membership>;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = crate::runtime::Runtime;
     type Responder<T: OptionalSend + 'static> = Callback<T>;

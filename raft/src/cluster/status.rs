@@ -7,7 +7,7 @@ use openraft::vote::RaftLeaderId;
 
 use crate::codec::hex;
 use crate::error::BarrierError;
-use crate::metrics::{hears_quorum, last_contact, leader_id};
+use crate::metrics::{hears_quorum, last_contact, leader_id, matched_index};
 use crate::state::inner::{Inner, Phase};
 use crate::state::running::Running;
 use crate::status::{ClusterStatus, MemberStatus, Role};
@@ -81,7 +81,6 @@ impl Running {
         status.members = membership
             .nodes()
             .map(|(id, member)| {
-                let matched = metrics.replication.as_ref().and_then(|r| r.get(id).copied().flatten());
                 let contact_ms = last_contact(&metrics, *id).map(|age| age.as_millis());
                 MemberStatus {
                     id: *id,
@@ -89,7 +88,7 @@ impl Running {
                     address: member.address.clone(),
                     voter: voters.contains(id),
                     replica: member.replica,
-                    matched: matched.map(|id| id.index),
+                    matched: matched_index(&metrics, *id),
                     last_contact_ms: contact_ms.and_then(|ms| u64::try_from(ms).ok()),
                 }
             })

@@ -2,7 +2,7 @@
 
 use bindery_proto::raft as wire;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -30,22 +30,22 @@ pub(crate) fn append_from_wire(request: wire::AppendRequest) -> Result<AppendEnt
     })
 }
 
-pub(crate) fn append_result_to_wire(result: &StreamAppendResult<TC>) -> wire::AppendResponse {
+pub(crate) fn append_result_to_wire(result: &AppendResult<TC>) -> wire::AppendResponse {
     use wire::append_response::{Matched, Result as R};
     let result = match result {
         Ok(id) => R::Matched(Matched { log_id: id.as_ref().map(log_id_to_wire) }),
-        Err(StreamAppendError::Conflict(id)) => R::Conflict(log_id_to_wire(id)),
-        Err(StreamAppendError::HigherVote(vote)) => R::HigherVote(vote_to_wire(vote)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => R::Conflict(log_id_to_wire(log_id)),
+        Err(AppendError::HigherVote(vote)) => R::HigherVote(vote_to_wire(vote)),
     };
     wire::AppendResponse { result: Some(result) }
 }
 
-pub(crate) fn append_result_from_wire(response: wire::AppendResponse) -> Result<StreamAppendResult<TC>, CodecError> {
+pub(crate) fn append_result_from_wire(response: wire::AppendResponse) -> Result<AppendResult<TC>, CodecError> {
     use wire::append_response::Result as R;
     Ok(match need(response.result, "result")? {
         R::Matched(matched) => Ok(log_id_option(matched.log_id)?),
-        R::Conflict(id) => Err(StreamAppendError::Conflict(log_id_from_wire(id)?)),
-        R::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_from_wire(vote))),
+        R::Conflict(id) => Err(AppendError::Conflict { log_id: log_id_from_wire(id)?, hint: None }),
+        R::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(vote))),
     })
 }
 
@@ -53,15 +53,24 @@ pub(crate) fn vote_request_to_wire(request: &VoteRequest<TC>) -> wire::VoteReque
     wire::VoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last_log: request.last_log_id.as_ref().map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(vote_to_wire),
     }
 }
 
-pub(crate) fn vote_request_from_wire(request: wire::VoteRequest) -> Result<VoteRequest<TC>, CodecError> {
+/// A transfer overrides only the lease of the leader that ordered it. Older versions do not name
+/// that leader, so the receiver's `own` vote stands in if it is from the preceding term.
+pub(crate) fn vote_request_from_wire(
+    request: wire::VoteRequest,
+    own: Option<Vote>,
+) -> Result<VoteRequest<TC>, CodecError> {
+    let vote = vote_from_wire(need(request.vote, "vote")?);
+    let preceding_term = vote.leader_id.term.checked_sub(1);
+    let implied = own.filter(|own| request.leadership_transfer && Some(own.leader_id.term) == preceding_term);
     Ok(VoteRequest {
-        vote: vote_from_wire(need(request.vote, "vote")?),
+        vote,
         last_log_id: log_id_option(request.last_log)?,
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: request.transfer_from.map(vote_from_wire).or(implied),
     })
 }
 
@@ -142,4 +151,23 @@ pub(crate) fn snapshot_head_from_wire(head: wire::snapshot_frame::Head) -> Resul
     let last_log_id = Some(log_id_from_wire(need(head.last_log, "last_log")?)?);
     let last_membership = stored_membership_from_wire(need(head.membership, "membership")?)?;
     Ok((vote, SnapshotMeta { last_log_id, last_membership }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transfer_is_understood_across_versions() {
+        let (leader, later) = (Some(Vote::new_committed(4, 1)), Some(Vote::new_committed(5, 2)));
+        let election = VoteRequest::<TC>::new(Vote::new(5, 3), None);
+        let named = vote_request_to_wire(&VoteRequest { leadership_transfer_from: leader, ..election.clone() });
+        assert!(named.leadership_transfer);
+        let unnamed = wire::VoteRequest { transfer_from: None, ..named };
+        let ordered_by = |request, own| vote_request_from_wire(request, own).unwrap().leadership_transfer_from;
+        assert_eq!(ordered_by(named, later), leader);
+        assert_eq!(ordered_by(unnamed, leader), leader);
+        assert_eq!(ordered_by(unnamed, later), None);
+        assert_eq!(ordered_by(vote_request_to_wire(&election), leader), None);
+    }
 }

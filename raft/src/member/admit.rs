@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::ChangeMembers;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Duration, Instant};
 
 use crate::codec::{MAX_MEMBERS, MAX_NAME_BYTES};
 use crate::data_dir::plan::MAX_FOUNDERS;
-use crate::metrics::{Metrics, last_contact};
+use crate::joint::Step;
+use crate::metrics::{Metrics, last_contact, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 use crate::types::Member;
@@ -38,11 +40,17 @@ impl Inner {
     /// appended, and without a quorum it can be neither completed nor undone. Only responses after
     /// the call count, because a node that has just died was also heard recently.
     pub(super) async fn await_majority(&self, running: &Running, next: &BTreeSet<u64>) -> Result<(), String> {
-        let started = Instant::now();
+        let (started, before) = (Instant::now(), running.metrics());
         loop {
             let metrics = running.metrics();
             let waited = started.elapsed();
-            let hears = |id: &u64| *id == running.id || last_contact(&metrics, *id).is_some_and(|age| age < waited);
+            let answers = |id| last_contact(&metrics, id).is_some_and(|age| age < waited);
+            // A member whose disk hangs still answers heartbeats.
+            let syncs = |id| {
+                let matched = matched_index(&metrics, id);
+                matched >= before.last_log_index || matched > matched_index(&before, id)
+            };
+            let hears = |id: &u64| *id == running.id || (answers(*id) && syncs(*id));
             let is_enough = |voters: &BTreeSet<u64>| voters.iter().filter(|id| hears(id)).count() * 2 > voters.len();
             let now = metrics.membership_config.membership().get_joint_config();
             if now.iter().chain([next]).all(is_enough) {
@@ -50,7 +58,15 @@ impl Inner {
             }
             if waited >= self.unreachable_after() {
                 let silent: BTreeSet<&u64> = now.iter().chain([next]).flatten().filter(|id| !hears(id)).collect();
+                let are_stuck = silent.iter().all(|id| answers(**id));
                 let silent: Vec<String> = silent.into_iter().filter_map(|id| running.member_name(*id)).collect();
+                if are_stuck {
+                    return Err(format!(
+                        "{} cannot keep up with the log, and the remaining members would have no quorum: check the disks, and \
+                         try again when \"bindery status\" shows no lag",
+                        silent.join(", ")
+                    ));
+                }
                 return Err(format!(
                     "{} cannot be reached, and the remaining members would have no quorum: start them first; if they are lost \
                      for good, remove them, or run \"bindery recover\" on a surviving node if that is refused",
@@ -117,7 +133,7 @@ impl Inner {
         // A committed index is unique, and the offset skips the founders' ids.
         let id = blank.log_id.index + MAX_FOUNDERS as u64;
         tracing::info!(name = member.name, id, "admitting a node");
-        running.raft.add_learner(id, member, false).await.map_err(|e| e.to_string())?;
+        self.change(running, ChangeMembers::AddNodes([(id, member)].into())).await?;
         Ok(id)
     }
 
@@ -143,7 +159,19 @@ impl Inner {
 
     /// Commits a membership change.
     pub(super) async fn change(&self, running: &Running, change: ChangeMembers<u64, Member>) -> Result<(), String> {
-        running.raft.change_membership(change, false).await.map(|_| ()).map_err(|e| e.to_string())
+        let written = loop {
+            match running.raft.change_membership(Step(change.clone()), false).await {
+                // A new leader must first commit an entry of its own. The caller limits the wait.
+                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                    ChangeMembershipError::UncommittedLeaderLog(_),
+                ))) => tokio::time::sleep(POLL_INTERVAL).await,
+                result => break result.map_err(|e| e.to_string())?,
+            }
+        };
+        if written.membership.is_some_and(|membership| membership.get_joint_config().len() > 1) {
+            running.raft.change_membership(Step::finish(), false).await.map_err(|e| e.to_string())?;
+        }
+        Ok(())
     }
 
     /// Removes a voter or learner.

@@ -13,6 +13,7 @@ use tokio::time::{Duration, Instant};
 
 use super::silence::Silence;
 use crate::error::StartError;
+use crate::metrics::matched_index;
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
 use crate::state::running::Running;
@@ -109,14 +110,12 @@ impl Inner {
         }
         state.joint_since = None;
         let last = metrics.last_log_index.unwrap_or(0);
-        let replication = metrics.replication.as_ref();
-        let matched = |id: u64| replication.and_then(|r| r.get(&id).copied().flatten()).map(|l| l.index);
         let close: BTreeMap<u64, u64> = membership
-            .learner_ids()
+            .non_write_voter_ids()
             .filter(|id| membership.get_node(id).is_some_and(|m| !m.replica))
             // The matched index of a dead learner can still look current.
             .filter(|id| self.reachable(running, &metrics, *id))
-            .filter(|id| matched(*id).is_some_and(|index| index + CAUGHT_UP_ENTRIES >= last))
+            .filter(|id| matched_index(&metrics, *id).is_some_and(|index| index + CAUGHT_UP_ENTRIES >= last))
             // The goal stays fixed, so that a learner reaches it under any load.
             .map(|id| (id, state.close.get(&id).copied().unwrap_or(last)))
             .collect();

@@ -13,10 +13,11 @@ use crate::state::running::Running;
 use crate::types::{StoredMembership, TC};
 
 impl Inner {
-    /// Checks that this node may consider a vote request. A leadership transfer is allowed right
-    /// after startup, because the old leader has given up its lease.
+    /// Checks that this node may consider a vote request. A transfer by its own leader is allowed
+    /// right after startup, because that leader has given up its lease.
     pub(super) fn may_vote(&self, running: &Running, request: &VoteRequest<TC>) -> Result<(), Status> {
-        if !request.leadership_transfer && self.has_just_started(running) {
+        let is_transfer = request.leadership_transfer_from.is_some_and(|from| Some(from) == running.log.vote());
+        if !is_transfer && self.has_just_started(running) {
             return Err(refusal("this node has just started"));
         }
         if !running.freshness.may_support(request.last_log_id) {

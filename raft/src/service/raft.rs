@@ -82,7 +82,7 @@ impl RaftService for RaftServer {
 
     async fn vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
         let (running, from) = self.inner.admit(&request)?;
-        let request = codec::vote_request_from_wire(request.into_inner())?;
+        let request = codec::vote_request_from_wire(request.into_inner(), running.log.vote())?;
         validate::vote(&request, from, running.id)?;
         self.inner.may_vote(&running, &request)?;
         let response = running.raft.vote(request).await.map_err(stopped)?;
@@ -91,7 +91,7 @@ impl RaftService for RaftServer {
 
     async fn pre_vote(&self, request: Request<wire::VoteRequest>) -> Result<Response<wire::VoteResponse>, Status> {
         let (running, from) = self.inner.admit(&request)?;
-        let request = codec::vote_request_from_wire(request.into_inner())?;
+        let request = codec::vote_request_from_wire(request.into_inner(), running.log.vote())?;
         validate::vote(&request, from, running.id)?;
         self.inner.may_vote(&running, &request)?;
         let response = running.raft.pre_vote(request).await.map_err(stopped)?;

@@ -6,7 +6,7 @@ use openraft::async_runtime::WatchReceiver;
 
 use super::inner::Inner;
 use super::running::Running;
-use crate::metrics::leader_id;
+use crate::metrics::{leader_id, matched_index};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Leader {
@@ -40,9 +40,8 @@ impl Running {
     /// clock.
     pub fn successor(&self) -> Option<u64> {
         let metrics = self.metrics();
-        let matched = |id: u64| metrics.replication.as_ref().and_then(|r| r.get(&id).copied().flatten());
         let voters = metrics.membership_config.membership().voter_ids().filter(|id| *id != self.id);
-        voters.max_by_key(|id| (self.clocks.is_correct(*id), matched(*id)))
+        voters.max_by_key(|id| (self.clocks.is_correct(*id), matched_index(&metrics, *id)))
     }
 }
 

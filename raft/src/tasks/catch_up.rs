@@ -114,7 +114,8 @@ impl Running {
             return true;
         };
         let vote = vote_no_lower_than(highest, self.id);
-        let request = VoteRequest { vote, last_log_id: self.log.range().1, leadership_transfer: true };
+        // As a transfer, the request overrides the lease of the stored vote.
+        let request = VoteRequest { vote, last_log_id: self.log.range().1, leadership_transfer_from: self.log.vote() };
         self.raft.vote(request).await.is_ok_and(|response| response.vote.leader_id >= highest)
     }
 

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Duration, Instant};
 
-use crate::metrics::{Metrics, leader_id};
+use crate::metrics::{Metrics, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 
@@ -45,10 +45,8 @@ impl DiskLag {
 
 /// Returns the highest index that a majority of the other voters have.
 fn majority_index(metrics: &Metrics, me: u64) -> Option<u64> {
-    let replication = metrics.replication.as_ref()?;
     let others = metrics.membership_config.membership().voter_ids().filter(|id| *id != me);
-    let mut matched: Vec<Option<u64>> =
-        others.map(|id| replication.get(&id).copied().flatten().map(|log_id| log_id.index)).collect();
+    let mut matched: Vec<Option<u64>> = others.map(|id| matched_index(metrics, id)).collect();
     matched.sort_unstable();
     matched.get((matched.len().max(1) - 1) / 2).copied().flatten()
 }

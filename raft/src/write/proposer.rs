@@ -1,5 +1,5 @@
 //! Stamps commands and submits them to openraft. A single task does this, so timestamps never
-//! decrease along the log, and the core finds a whole batch in its queue.
+//! decrease along the log.
 
 use std::sync::{Arc, Weak};
 
@@ -21,8 +21,7 @@ async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: Receiver) {
     let mut batches = Batches::new(waiting);
     while let Some(batch) = batches.next(|| inner.upgrade().map_or(0, |inner| inner.proposals.writers())).await {
         let (Some(inner), Some(running)) = (inner.upgrade(), running.upgrade()) else { return };
-        // If this task yielded halfway, the core would sync a part of the batch.
-        tokio::task::unconstrained(submit(&inner, &running, batch)).await;
+        submit(&inner, &running, batch).await;
     }
 }
 
@@ -37,11 +36,12 @@ async fn submit(inner: &Inner, running: &Running, batch: Vec<Proposal>) {
     // One system call serves the whole batch.
     let mut random = vec![[0; 16]; batch.len()];
     inner.randomness.fill(random.as_flattened_mut());
-    for (Proposal { payload, answer, .. }, random) in batch.into_iter().zip(random) {
+    let writes = batch.into_iter().zip(random).map(|(Proposal { payload, answer, .. }, random)| {
         let callback = Callback(Box::new(move |result| answer.send(attempt(result))));
-        // A core that has ended drops the callback, and the caller takes the outcome as unknown.
-        let _ = running.raft.client_write_ff(running.stamp(payload, &*inner.clock, random), Some(callback)).await;
-    }
+        (running.stamp(payload, &*inner.clock, random), Some(callback))
+    });
+    // A core that has ended drops the callbacks, and the callers take the outcome as unknown.
+    let _ = running.raft.write_many(writes).await;
 }
 
 /// Only `ForwardToLeader` means "not applied", because openraft checks leadership and its lease

@@ -1,12 +1,11 @@
 //! Elections, failover and automatic leadership transfers.
 
-use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::support::{Nodes, barrier, soon};
-use bindery_raft::{Clock, LogFile, LogFiles, OsFiles, ProposeError, Role, SystemClock};
+use bindery_raft::{Clock, ProposeError, Role, SystemClock};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -52,99 +51,6 @@ async fn a_node_with_a_wrong_clock_never_stamps_after_its_start() {
     }
     let newest = nodes.nodes[1].machine.content().newest_time_us;
     assert!(newest < SystemClock.now_us() + HOUR_US as u64, "{newest}");
-}
-
-/// A file system whose syncs take a configurable number of milliseconds.
-#[derive(Clone, Debug, Default)]
-struct SlowFiles(Arc<AtomicU64>);
-
-#[derive(Debug)]
-struct SlowFile(Arc<dyn LogFile>, SlowFiles);
-
-impl LogFiles for SlowFiles {
-    fn open(&self, path: &Path, create: bool) -> std::io::Result<Arc<dyn LogFile>> {
-        Ok(Arc::new(SlowFile(OsFiles.open(path, create)?, self.clone())))
-    }
-    fn remove(&self, path: &Path) -> std::io::Result<()> {
-        OsFiles.remove(path)
-    }
-    fn rename(&self, from: &Path, to: &Path) -> std::io::Result<()> {
-        OsFiles.rename(from, to)
-    }
-    fn list(&self, directory: &Path) -> std::io::Result<Vec<String>> {
-        OsFiles.list(directory)
-    }
-    fn create_directory(&self, directory: &Path) -> std::io::Result<()> {
-        OsFiles.create_directory(directory)
-    }
-    fn sync_directory(&self, directory: &Path) -> std::io::Result<()> {
-        OsFiles.sync_directory(directory)
-    }
-}
-
-impl LogFile for SlowFile {
-    fn length(&self) -> std::io::Result<u64> {
-        self.0.length()
-    }
-    fn allocate(&self, length: u64) -> std::io::Result<()> {
-        self.0.allocate(length)
-    }
-    fn read_at(&self, buffer: &mut [u8], offset: u64) -> std::io::Result<()> {
-        self.0.read_at(buffer, offset)
-    }
-    fn write_at(&self, bytes: &[u8], offset: u64) -> std::io::Result<()> {
-        self.0.write_at(bytes, offset)
-    }
-    fn sync(&self) -> std::io::Result<()> {
-        std::thread::sleep(Duration::from_millis(self.1.0.load(Ordering::Relaxed)));
-        self.0.sync()
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_with_a_very_slow_disk_hands_over() {
-    let mut nodes = Nodes::new(3, |_| {});
-    let disks: Vec<SlowFiles> = nodes
-        .nodes
-        .iter_mut()
-        .map(|node| {
-            let disk = SlowFiles::default();
-            node.options.files = Arc::new(disk.clone());
-            disk
-        })
-        .collect();
-    nodes.start_all().await;
-    nodes.all_members().await;
-    nodes.write(0, "before=1").await;
-    let slow = nodes.leader().await;
-    let other = (slow + 1) % 3;
-    let writing = Arc::new(AtomicBool::new(true));
-    let writers: Vec<_> = (0..8)
-        .map(|writer| {
-            let (cluster, writing) = (nodes.cluster(other).clone(), writing.clone());
-            tokio::spawn(async move {
-                while writing.load(Ordering::Relaxed) {
-                    // The test machine does not deduplicate commands, but this one is idempotent.
-                    cluster.propose_repeatable(Bytes::from(format!("w{writer}=1")), soon()).await.unwrap();
-                }
-            })
-        })
-        .collect();
-    disks[slow].0.store(3000, Ordering::Relaxed);
-    nodes
-        .until("another leads", |n| {
-            let status = n.cluster(other).status();
-            status.leader.is_some() && status.leader != n.cluster(slow).status().node_id
-        })
-        .await;
-    let started = Instant::now();
-    nodes.write(other, "after=1").await;
-    assert!(started.elapsed() < Duration::from_secs(3), "writes still wait for the slow disk");
-    writing.store(false, Ordering::Relaxed);
-    for writer in writers {
-        writer.await.unwrap();
-    }
-    disks[slow].0.store(0, Ordering::Relaxed);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

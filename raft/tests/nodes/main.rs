@@ -5,6 +5,7 @@ mod cluster;
 mod leadership;
 mod members;
 mod reads;
+mod slow_disks;
 #[path = "../support/mod.rs"]
 mod support;
 mod syncs;

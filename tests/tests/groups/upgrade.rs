@@ -80,6 +80,14 @@ fn with_clients(driver: &mut Driver, work: impl FnOnce(&mut ProcessCluster) + Se
     });
 }
 
+/// Makes each version hand over to the other, and vote for it.
+fn pass_leadership_around(cluster: &ProcessCluster) {
+    for at in [0, 1, 2, 0, 2, 1, 0] {
+        cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", &cluster.nodes[at].name]);
+        wait_until("leadership has moved", || cluster.leader() == at);
+    }
+}
+
 fn await_indexes(cluster: &ProcessCluster) {
     wait_until("the index is built", || cluster.nodes.iter().all(|node| has_indexes(node, &["member"])));
 }
@@ -146,7 +154,9 @@ fn a_cluster_of_the_first_release_gains_groups_node_by_node() {
     };
     upgrade(&mut driver.cluster, 0);
     with_clients(&mut driver, |cluster| {
+        pass_leadership_around(cluster);
         upgrade(cluster, 1);
+        pass_leadership_around(cluster);
         // Both versions must have written the same records.
         cluster.nodes[0].admin_ok(&["verify"]);
         upgrade(cluster, 2);

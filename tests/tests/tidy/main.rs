@@ -33,8 +33,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Third-party crates that only one of ours may name.
-const WALLED: &[(&str, &str)] =
-    &[("openraft", "bindery-raft"), ("openraft-rt", "bindery-raft"), ("sled", "bindery-raft")];
+const WALLED: &[(&str, &str)] = &[
+    ("openraft", "bindery-raft"),
+    ("openraft-rt", "bindery-raft"),
+    ("openraft-rt-tokio", "bindery-raft"),
+    ("sled", "bindery-raft"),
+];
 
 const COMMENT_COLUMNS_MAX: usize = 99;
 const FILE_LINES_MAX: usize = 900;
