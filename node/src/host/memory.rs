@@ -12,16 +12,12 @@ pub const MEMORY_MIN_BYTES: u64 = 128 * MIB;
 /// The pages of the executable and its libraries that a busy node has mapped.
 const PROGRAM_BYTES: u64 = 22 * MIB;
 
-/// The histogram tables of openraft (26.7 MiB). It builds them for every width but uses only one.
-/// openraft 0.10.2 no longer builds them.
-const HISTOGRAM_TABLES_BYTES: u64 = 27 * MIB;
-
 /// The other needs of an empty node: the runtime, thread stacks, gRPC, the schema and the sled
 /// database for metadata.
 const RUNTIME_BYTES: u64 = 5 * MIB;
 
 /// The overhead that does not depend on `memory`.
-const FIXED_BYTES: u64 = PROGRAM_BYTES + HISTOGRAM_TABLES_BYTES + RUNTIME_BYTES;
+const FIXED_BYTES: u64 = PROGRAM_BYTES + RUNTIME_BYTES;
 
 /// One argon2id computation at the default cost (m = 19 MiB), including its bookkeeping.
 const PASSWORD_HASH_BYTES: u64 = 19 * MIB + 64 * KIB;
@@ -42,7 +38,7 @@ const TLS_BYTES: u64 = 10 * KIB;
 
 /// Connections borrow up to three fifths of the arena above this size. The smallest node has
 /// nothing to lend them.
-const ARENA_KEPT_BYTES: u64 = 48 * MIB;
+const ARENA_KEPT_BYTES: u64 = 64 * MIB;
 
 /// Caps on the shares of the command budget. Larger shares would bring no benefit.
 const LOG_TAIL_MAX_BYTES: u64 = 16 * MIB;
@@ -76,8 +72,8 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Divides `memory_bytes`, which must be at least [`MEMORY_MIN_BYTES`]. The arena gets over a
-    /// quarter of the minimum, and a growing share of larger sizes.
+    /// Divides `memory_bytes`, which must be at least [`MEMORY_MIN_BYTES`]. The arena gets almost
+    /// half of the minimum, and a growing share of larger sizes.
     pub fn divide(memory_bytes: u64) -> Budget {
         assert!(memory_bytes >= MEMORY_MIN_BYTES, "checked with the configuration");
         let extra = memory_bytes - MEMORY_MIN_BYTES;
@@ -189,12 +185,12 @@ mod tests {
     }
 
     #[test]
-    fn the_arena_share_starts_at_a_quarter_and_grows() {
+    fn the_arena_share_starts_near_a_half_and_grows() {
         let share = |memory: u64| Budget::divide(memory).arena_bytes * 100 / memory;
-        assert!(Budget::divide(128 * MIB).arena_bytes >= 35 * MIB, "{}", share(128 * MIB));
+        assert!(Budget::divide(128 * MIB).arena_bytes >= 61 * MIB, "{}", share(128 * MIB));
         let shares: Vec<u64> = [128, 256, 512, 1024, 4096, 16384].map(|mib| share(mib * MIB)).to_vec();
         assert!(shares.is_sorted(), "{shares:?}");
-        assert!(share(512 * MIB) >= 66, "{shares:?}");
+        assert!(share(512 * MIB) >= 71, "{shares:?}");
         assert!(share(16 * GIB) >= 88, "{shares:?}");
     }
 
