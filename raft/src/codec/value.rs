@@ -88,6 +88,9 @@ pub(crate) fn membership_from_wire(membership: wire::Membership) -> Result<Membe
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
+    if configs.iter().any(BTreeSet::is_empty) {
+        return Err(CodecError::Invalid("a set of voters is empty".into()));
+    }
     Membership::new(configs, nodes).map_err(|e| CodecError::Invalid(e.to_string()))
 }
 
