@@ -185,7 +185,8 @@ fn deep_and_wide_filters_are_answered_or_refused() {
         (nested(10), &[0, 32][..]),
         (nested(100), &[0, 32, 2, 11, 53][..]),
         (wide(500), &[0, 32][..]),
-        (wide(50_000), &[2, 11, 53][..]),
+        // This one needs more memory than the smallest node can lend.
+        (wide(90_000), &[2, 11, 53][..]),
     ] {
         client.send_raw(&search_message(9, &filter)).expect("a connection");
         let answer = client.receive().expect("an answer");

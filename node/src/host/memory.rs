@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn the_arena_share_starts_near_a_half_and_grows() {
         let share = |memory: u64| Budget::divide(memory).arena_bytes * 100 / memory;
-        assert!(Budget::divide(128 * MIB).arena_bytes >= 61 * MIB, "{}", share(128 * MIB));
+        assert!(Budget::divide(128 * MIB).arena_bytes >= 62 * MIB, "{}", share(128 * MIB));
         let shares: Vec<u64> = [128, 256, 512, 1024, 4096, 16384].map(|mib| share(mib * MIB)).to_vec();
         assert!(shares.is_sorted(), "{shares:?}");
         assert!(share(512 * MIB) >= 71, "{shares:?}");
