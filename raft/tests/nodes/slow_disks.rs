@@ -124,6 +124,10 @@ async fn a_removal_does_not_count_on_a_voter_whose_disk_hangs() {
     let (nodes, disks) = with_slow_files(0).await;
     let leader = nodes.leader().await;
     let (hung, healthy) = ((leader + 1) % 3, &nodes.nodes[(leader + 2) % 3].name);
+    // A late acknowledgement of an earlier entry would count as progress.
+    let last = nodes.write(leader, "a=0").await;
+    let synced = |n: &Nodes| n.cluster(leader).status().members.iter().all(|member| member.matched >= Some(last));
+    nodes.until("all members have synced", synced).await;
     disks[hung].0.store(u64::MAX, Ordering::Relaxed);
     nodes.write(leader, "a=1").await;
     let removal = nodes.cluster(leader).remove_member(healthy, soon()).await;
