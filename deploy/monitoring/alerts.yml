@@ -24,6 +24,15 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running, but does not hear the leader"
           description: "The node receives no changes, so the cluster survives one failure less."
+      - alert: BinderyPeerStalled
+        # With few writes, no other alert notices a disk that hangs. A peer that has never
+        # answered this leader has a lag, but no time of contact.
+        expr: bindery_raft_peer_lag_entries unless bindery_raft_peer_contact_seconds < 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} has stopped following the leader"
+          description: "The node is down or cut off, or its disk hangs. It stores no new writes."
       - alert: BinderyLeaderUnstable
         expr: changes(bindery_raft_term[15m]) > 4
         labels: {severity: warning}

@@ -49,6 +49,27 @@ tests:
               description: "The node receives no changes, so the cluster survives one failure less."
       # Without any leader, BinderyNoLeader speaks for all nodes.
       - {eval_time: 15m, alertname: BinderyNodeCutOff, exp_alerts: []}
+  - name: BinderyPeerStalled
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_peer_contact_seconds{instance="a",peer="b"}', values: "0+60x10"}
+      - {series: 'bindery_raft_peer_contact_seconds{instance="a",peer="c"}', values: "0.1x10"}
+      - {series: 'bindery_raft_peer_lag_entries{instance="a",peer="b"}', values: "1x10"}
+      - {series: 'bindery_raft_peer_lag_entries{instance="a",peer="c"}', values: "1x10"}
+      - {series: 'bindery_raft_peer_lag_entries{instance="a",peer="d"}', values: "_ 7x9"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: BinderyPeerStalled, exp_alerts: []}
+      - eval_time: 2m
+        alertname: BinderyPeerStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, peer: d}
+            exp_annotations:
+              summary: "d has stopped following the leader"
+              description: "The node is down or cut off, or its disk hangs. It stores no new writes."
+          - exp_labels: {severity: warning, instance: a, peer: b}
+            exp_annotations:
+              summary: "b has stopped following the leader"
+              description: "The node is down or cut off, or its disk hangs. It stores no new writes."
   - name: BinderyLeaderUnstable
     interval: 1m
     input_series:

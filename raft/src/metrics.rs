@@ -29,10 +29,10 @@ pub(crate) fn matched_index(metrics: &Metrics, id: u64) -> Option<u64> {
     metrics.replication.as_ref()?.get(&id)?.map(|entry| entry.index)
 }
 
-/// Returns whether the leader has heard from a quorum within `age`. openraft keeps a leader that
-/// has lost its quorum, although it can commit nothing.
-pub(crate) fn hears_quorum(metrics: &Metrics, me: u64, age: Duration) -> bool {
-    let heard = |id: &u64| *id == me || last_contact(metrics, *id).is_some_and(|contact| contact < age);
+/// Returns whether the leader has had `contact` with a quorum within `age`. openraft keeps a
+/// leader that has lost its quorum, although it can commit nothing.
+pub(crate) fn hears_quorum(metrics: &Metrics, age: Duration, contact: impl Fn(u64) -> Option<Duration>) -> bool {
+    let heard = |id: &u64| *id == metrics.id || contact(*id).is_some_and(|contact| contact < age);
     let mut configs = metrics.membership_config.membership().get_joint_config().iter();
     configs.all(|voters| voters.iter().filter(|id| heard(id)).count() * 2 > voters.len())
 }

@@ -34,7 +34,8 @@ pub struct MemberStatus {
     pub replica: bool,
     /// The highest index known to be in the member's log. Only set on the leader.
     pub matched: Option<u64>,
-    /// Milliseconds since the member's last acknowledgement. Only set on the leader.
+    /// Milliseconds since the member's last acknowledgement, or since its disk began to hang. Only
+    /// set on the leader.
     pub last_contact_ms: Option<u64>,
 }
 
@@ -74,4 +75,6 @@ pub struct ClusterStatus {
     pub trouble: Option<String>,
     /// The reason, if any, why this node has not resumed voting since it started.
     pub abstention: Option<String>,
+    /// Whether the log has been waiting for the disk for longer than any working one takes.
+    pub disk_hangs: bool,
 }

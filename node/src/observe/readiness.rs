@@ -1,10 +1,12 @@
 //! Lists the reasons why a node is not ready, for `/ready`, the status and rolling restarts.
 
 use bindery_directory::Directory;
-use bindery_raft::{Clock, Cluster};
+use bindery_raft::{Clock, Cluster, Role};
 
 use crate::replica::read::Reads;
 use crate::replica::{clock, repair, seed};
+
+pub const DISK_HANGS: &str = "this node cannot store writes, because its disk hangs: check the disk";
 
 /// Returns the reasons why this node cannot serve LDAP reads at its read level, if any.
 pub fn read_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads) -> Vec<String> {
@@ -16,7 +18,10 @@ pub fn read_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads) -
     if seed::is_pending(&directory.view()) {
         reasons.push(seed::PENDING.to_owned());
     }
-    reasons.extend(reads.refusal(status.leader.is_some()));
+    // Such a node hears the leader, but cannot apply what a confirmed read must see.
+    let is_stuck = status.disk_hangs && status.role != Role::Leader;
+    let refusal = reads.refusal(status.leader.is_some() && !is_stuck);
+    reasons.extend(refusal.map(|why| if status.disk_hangs { DISK_HANGS.to_owned() } else { why }));
     reasons
 }
 
@@ -24,6 +29,9 @@ pub fn read_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads) -
 pub fn write_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads, clock: &dyn Clock) -> Vec<String> {
     let mut reasons = read_obstacles(cluster, directory, reads);
     let status = cluster.status();
+    if status.disk_hangs && !reasons.iter().any(|why| why == DISK_HANGS) {
+        reasons.push(DISK_HANGS.to_owned());
+    }
     if status.leader.is_none() {
         reasons.push("no leader is known: writes fail until one is elected".to_owned());
     }

@@ -147,7 +147,7 @@ impl Reads {
 
     /// Returns why this node refuses reads at the cluster's level, if that is known without
     /// attempting one.
-    pub fn refusal(&self, has_leader: bool) -> Option<String> {
+    pub fn refusal(&self, can_confirm: bool) -> Option<String> {
         let settings = *self.directory.view().settings().in_force();
         let confirms = match settings.read_level {
             ReadLevel::Strict => true,
@@ -158,7 +158,7 @@ impl Reads {
             return Some("this node's data differs from the majority: reads are refused".to_owned());
         }
         let refuses = match settings.read_level {
-            ReadLevel::Strict => !has_leader,
+            ReadLevel::Strict => !can_confirm,
             ReadLevel::Prefer => self.quorum_lost_at().is_some_and(|since| self.too_old(since).is_some()),
             ReadLevel::Local => false,
         };

@@ -27,6 +27,7 @@ use crate::rpc::addresses::Addresses;
 use crate::rpc::channels::Channels;
 use crate::rpc::client::Dialer;
 use crate::rpc::laggards::Laggards;
+use crate::rpc::stalls::Stalls;
 use crate::runtime;
 use crate::state::admission::Admission;
 use crate::state::clocks::Clocks;
@@ -175,9 +176,10 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     let apply = Arc::new(ApplyState::new(inner.machine.clone(), blocking.clone()));
     let addresses = Addresses::new(inner.options.peers.clone());
     let freshness = Arc::new(Freshness::new(inner.identity.lock().is_new()));
-    let laggards = Laggards::default();
+    let (laggards, stalls) = (Laggards::default(), Stalls::default());
     let dialer = Dialer {
         laggards: laggards.clone(),
+        stalls: stalls.clone(),
         freshness: freshness.clone(),
         candidacy: Arc::default(),
         channels: inner.channels.clone(),
@@ -232,6 +234,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         changes: tokio::sync::Mutex::new(()),
         last_stamp_us: AtomicU64::new(0),
         clocks: Clocks::new(inner.clock.clone()),
+        stalls,
         tenure,
         freshness,
         reported_membership: Mutex::default(),

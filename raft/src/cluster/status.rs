@@ -7,6 +7,7 @@ use openraft::vote::RaftLeaderId;
 
 use crate::codec::hex;
 use crate::error::BarrierError;
+use crate::log::STALLED_AFTER;
 use crate::metrics::{hears_quorum, last_contact, leader_id, matched_index};
 use crate::state::inner::{Inner, Phase};
 use crate::state::running::Running;
@@ -34,6 +35,7 @@ impl Inner {
             joint: false,
             trouble: None,
             abstention: None,
+            disk_hangs: false,
         };
         match phase {
             Phase::Joining(why) => status.trouble = Some(why),
@@ -68,8 +70,10 @@ impl Running {
             ServerState::Shutdown => Role::Stopped,
         };
         status.term = metrics.vote.leader_id.term();
+        // A member whose disk hangs is of no more use than a silent one.
+        let contact = |id| Some(last_contact(&metrics, id)? + self.stalls.of(id));
         let lost = match metrics.state {
-            ServerState::Leader => !hears_quorum(&metrics, self.id, self.contact_timeout()),
+            ServerState::Leader => !hears_quorum(&metrics, self.contact_timeout(), contact),
             _ => self.leader_silent.load(Ordering::Relaxed) || !self.has_seen_leader.load(Ordering::Relaxed),
         };
         status.leader = leader_id(&metrics).filter(|_| !lost);
@@ -77,11 +81,12 @@ impl Running {
         status.commit = metrics.local_committed.map(|id| id.index);
         status.last_log = metrics.last_log_index;
         status.purged = metrics.purged.map(|id| id.index);
+        status.disk_hangs = self.log.stall().elapsed() >= STALLED_AFTER;
         status.joint = membership.get_joint_config().len() > 1;
         status.members = membership
             .nodes()
             .map(|(id, member)| {
-                let contact_ms = last_contact(&metrics, *id).map(|age| age.as_millis());
+                let contact_ms = contact(*id).map(|age| age.as_millis());
                 MemberStatus {
                     id: *id,
                     name: member.name.clone(),

@@ -1,5 +1,7 @@
 //! Converts openraft's requests and responses.
 
+use std::time::Duration;
+
 use bindery_proto::raft as wire;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
@@ -30,14 +32,14 @@ pub(crate) fn append_from_wire(request: wire::AppendRequest) -> Result<AppendEnt
     })
 }
 
-pub(crate) fn append_result_to_wire(result: &AppendResult<TC>) -> wire::AppendResponse {
+pub(crate) fn append_result_to_wire(result: &AppendResult<TC>, stall: Duration) -> wire::AppendResponse {
     use wire::append_response::{Matched, Result as R};
     let result = match result {
         Ok(id) => R::Matched(Matched { log_id: id.as_ref().map(log_id_to_wire) }),
         Err(AppendError::Conflict { log_id, hint: _ }) => R::Conflict(log_id_to_wire(log_id)),
         Err(AppendError::HigherVote(vote)) => R::HigherVote(vote_to_wire(vote)),
     };
-    wire::AppendResponse { result: Some(result) }
+    wire::AppendResponse { result: Some(result), stall_ms: u32::try_from(stall.as_millis()).unwrap_or(u32::MAX) }
 }
 
 pub(crate) fn append_result_from_wire(response: wire::AppendResponse) -> Result<AppendResult<TC>, CodecError> {

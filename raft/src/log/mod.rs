@@ -3,7 +3,8 @@
 //! Start with `store`, the handle, which `storage` adapts to openraft. `writer`, behind its
 //! `queue`, and `reader` do the I/O, and meet in `shared` and its `tail` cache. `backend` is the
 //! interface of the on-disk layouts in `segmented` and `sled`. `epoch` tells reads when leadership
-//! may have changed. `reconcile` repairs the log after the machine has replaced its state.
+//! may have changed, and `stall` notices a disk that hangs. `reconcile` repairs the log after the
+//! machine has replaced its state.
 
 pub(crate) mod backend;
 mod epoch;
@@ -15,6 +16,7 @@ mod reconcile;
 mod segmented;
 mod shared;
 mod sled;
+mod stall;
 mod storage;
 mod store;
 #[cfg(test)]
@@ -24,4 +26,5 @@ mod writer;
 
 pub(crate) use backend::{LogError, LogIdentity, LogMeta, Record};
 pub(crate) use epoch::Epoch;
+pub(crate) use stall::STALLED_AFTER;
 pub(crate) use store::{LogStore, StoreOptions};

@@ -5,6 +5,7 @@ use tokio::sync::watch;
 
 use super::backend::Backend;
 use super::epoch::Epoch;
+use super::stall::Stall;
 use super::tail::Tail;
 use crate::options::FatalHandler;
 use crate::types::{LogId, Vote};
@@ -28,6 +29,7 @@ pub(super) struct Shared {
     pub durable: watch::Sender<Option<u64>>,
     pub fatal: FatalHandler,
     pub epoch: Epoch,
+    pub stall: Stall,
 }
 
 impl Shared {

@@ -15,6 +15,7 @@ use super::queue::Queue;
 use super::segmented::SegmentedLog;
 use super::shared::{Shared, State};
 use super::sled::{SledLog, SledMeta};
+use super::stall::Stall;
 use super::tail::Tail;
 use super::writer::{Job, Writer};
 use crate::codec::encode_entry;
@@ -115,6 +116,7 @@ impl LogStore {
             durable: watch::Sender::new(last.map(|l| l.index)),
             fatal: options.fatal,
             epoch: Epoch::default(),
+            stall: Stall::default(),
         });
         let writer = Writer { meta, last, failed: None };
         let mode = if options.inline {
@@ -248,6 +250,10 @@ impl LogStore {
     /// Subscribes to the last durable index.
     pub fn watch_durable(&self) -> watch::Receiver<Option<u64>> {
         self.shared.durable.subscribe()
+    }
+
+    pub fn stall(&self) -> &Stall {
+        &self.shared.stall
     }
 
     pub fn durable_index(&self) -> Option<u64> {

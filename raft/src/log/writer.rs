@@ -109,7 +109,7 @@ impl Writer {
         if let Some(why) = &self.failed {
             return Err(io::Error::other(why.clone()));
         }
-        let result = step(self);
+        let result = shared.stall.during(|| step(self));
         if let Err(error) = &result {
             self.failed = Some(error.to_string());
             shared.fatal(&format!("the log cannot be written: {error}"));

@@ -95,7 +95,7 @@ impl Inner {
     async fn lead(&self, running: &Running, state: &mut LeaderState) -> Result<(), String> {
         let metrics = running.metrics();
         let led = state.led_since.get_or_insert_with(Instant::now).elapsed();
-        state.silence.update(&metrics, running.id, led);
+        state.silence.update(&metrics, &running.stalls, led);
         let membership = metrics.membership_config.membership();
         let configs = membership.get_joint_config();
         if let [_, goal] = configs.as_slice() {

@@ -28,6 +28,7 @@ use super::channels::{Channels, Purpose};
 use super::envelope::Envelope;
 use super::laggards::Laggards;
 use super::snapshot_send;
+use super::stalls::Stalls;
 use crate::blocking::BlockingCalls;
 use crate::codec::{self, MAX_MESSAGE_BYTES};
 use crate::core::snapshot::{Snapshot, SnapshotData};
@@ -52,6 +53,7 @@ pub(crate) struct Dialer {
     pub channels: Channels,
     pub addresses: Addresses,
     pub laggards: Laggards,
+    pub stalls: Stalls,
     pub cluster_id: [u8; 16],
     pub me: u64,
     pub blocking: BlockingCalls,
@@ -201,16 +203,17 @@ impl NetStreamAppend<TC> for Connection {
             let requests = self.envelope.wrap(requests);
             let append = |mut client: RaftClient<Channel>| async move { client.append(requests).await };
             let responses = self.call(self.purpose, SETUP_TIMEOUT, append).await?.into_inner();
+            let (Dialer { stalls, laggards, .. }, id) = (&self.dialer, self.envelope.to);
             let mut responses = responses.map(move |response| {
                 let _lives_as_long_as_the_responses = &call;
                 let response = response.map_err(|s| unreachable_peer(&s))?;
+                stalls.record(id, Duration::from_millis(response.stall_ms.into()));
                 codec::append_result_from_wire(response).map_err(|e| invalid_response(&e))
             });
             if self.purpose != Purpose::Append {
                 return Ok(Box::pin(responses) as BoxStream<'s, _>);
             }
-            let (laggards, id) = (self.dialer.laggards.clone(), self.envelope.to);
-            let mut abandoned = Box::pin(async move { laggards.abandoned(id).await }.fuse());
+            let mut abandoned = Box::pin(laggards.abandoned(id).fuse());
             let responses = futures_util::stream::poll_fn(move |context| match abandoned.poll_unpin(context) {
                 Poll::Ready(()) => Poll::Ready(Some(Err(unreachable_peer(&Status::aborted("too far behind"))))),
                 Poll::Pending => responses.poll_next_unpin(context),

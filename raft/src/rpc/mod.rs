@@ -1,6 +1,7 @@
 //! Sends openraft's messages over gRPC. `service` receives them.
 //!
-//! Read `envelope`, `channels`, `addresses` and `laggards`, then `client` and `snapshot_send`.
+//! Read `envelope`, `channels`, `addresses`, `laggards` and `stalls`, then `client` and
+//! `snapshot_send`.
 
 pub(crate) mod addresses;
 pub(crate) mod channels;
@@ -8,3 +9,4 @@ pub(crate) mod client;
 pub(crate) mod envelope;
 pub(crate) mod laggards;
 pub(crate) mod snapshot_send;
+pub(crate) mod stalls;

@@ -11,7 +11,7 @@ use wire::join_reply::{Admitted, Result as Joined};
 
 use crate::codec::{member_from_wire, need};
 use crate::data_dir::plan::Plan;
-use crate::metrics::hears_quorum;
+use crate::metrics::{hears_quorum, last_contact};
 use crate::network::Sender;
 use crate::state::inner::Inner;
 use crate::state::leader::Leader;
@@ -33,7 +33,7 @@ impl Inner {
         let is_committed = stored.log_id().map(|id| id.index) <= metrics.local_committed.map(|id| id.index);
         let mut members = stored.membership().nodes();
         is_committed
-            && hears_quorum(&metrics, running.id, max_age)
+            && hears_quorum(&metrics, max_age, |id| last_contact(&metrics, id))
             && members.all(|(_, member)| member.incarnation[..] != *incarnation)
     }
 

@@ -68,10 +68,11 @@ impl RaftService for RaftServer {
         let failure = Arc::new(Mutex::new(None));
         let unanswered = Arc::new(Unanswered::new(self.inner.options.tail_cache_bytes));
         let requests = decode_requests(request.into_inner(), from, running.id, unanswered.clone(), failure.clone());
+        let stall = running.log.stall().clone();
         let responses = running.raft.stream_append(requests).map(move |result| {
             unanswered.end();
             match result {
-                Ok(result) => Ok(codec::append_result_to_wire(&result)),
+                Ok(result) => Ok(codec::append_result_to_wire(&result, stall.elapsed())),
                 Err(fatal) => Err(stopped(fatal)),
             }
         });

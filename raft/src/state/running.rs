@@ -22,6 +22,7 @@ use crate::freshness::Freshness;
 use crate::log::LogStore;
 use crate::metrics::Metrics;
 use crate::rpc::envelope::Envelope;
+use crate::rpc::stalls::Stalls;
 use crate::types::{Command, StoredMembership, TC, Vote};
 
 pub(crate) struct Running {
@@ -47,6 +48,7 @@ pub(crate) struct Running {
     pub changes: Mutex<()>,
     pub last_stamp_us: AtomicU64,
     pub clocks: Clocks,
+    pub stalls: Stalls,
     pub tenure: Arc<Tenure>,
     pub freshness: Arc<Freshness>,
     /// The newest membership that the last survey found. This node's log may not have it yet.

@@ -81,7 +81,11 @@ async fn with_slow_files(replicas: usize) -> (Nodes, Vec<SlowFiles>) {
         node.start().await;
     }
     nodes.all_members().await;
-    nodes.write(0, "before=1").await;
+    // Otherwise a disk might hang before its node has first answered the leader, or a late
+    // acknowledgement might count as progress.
+    let (last, leader) = (nodes.write(0, "before=1").await, nodes.leader().await);
+    let synced = |n: &Nodes| n.cluster(leader).status().members.iter().all(|member| member.matched >= Some(last));
+    nodes.until("all members have synced", synced).await;
     (nodes, disks)
 }
 
@@ -120,14 +124,46 @@ async fn a_leader_with_a_very_slow_disk_hands_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_reports_followers_whose_disks_hang() {
+    let (nodes, disks) = with_slow_files(0).await;
+    let leader = nodes.leader().await;
+    let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
+    let silent = |nodes: &Nodes| -> Vec<String> {
+        let members = nodes.cluster(leader).status().members.into_iter();
+        members.filter(|member| member.last_contact_ms > Some(2000)).map(|member| member.name).collect()
+    };
+    let leads = |nodes: &Nodes| nodes.cluster(leader).status().leader.is_some();
+    disks[first].0.store(u64::MAX, Ordering::Relaxed);
+    nodes.write(leader, "a=1").await;
+    nodes.until("one follower counts as silent", |n| silent(n) == [n.nodes[first].name.clone()] && leads(n)).await;
+
+    disks[second].0.store(u64::MAX, Ordering::Relaxed);
+    tokio::join!(nodes.write(leader, "a=2"), async {
+        nodes.until("the leader reports that it has no quorum", |n| !leads(n)).await;
+        disks.iter().for_each(|disk| disk.0.store(0, Ordering::Relaxed));
+    });
+    nodes.until("both followers are back", |n| silent(n).is_empty() && leads(n)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_whose_disk_hangs_blocks_neither_a_stop_nor_its_removal() {
+    let (mut nodes, disks) = with_slow_files(0).await;
+    let leader = nodes.leader().await;
+    let (hung, healthy) = ((leader + 1) % 3, (leader + 2) % 3);
+    disks[hung].0.store(u64::MAX, Ordering::Relaxed);
+    nodes.write(leader, "a=1").await;
+    nodes.cluster(leader).remove_member(&nodes.nodes[hung].name, soon()).await.unwrap();
+    tokio::time::timeout_at(soon(), nodes.nodes[leader].stop()).await.unwrap();
+    nodes.nodes[leader].start().await;
+    nodes.write(healthy, "a=2").await;
+    disks[hung].0.store(0, Ordering::Relaxed);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removal_does_not_count_on_a_voter_whose_disk_hangs() {
     let (nodes, disks) = with_slow_files(0).await;
     let leader = nodes.leader().await;
     let (hung, healthy) = ((leader + 1) % 3, &nodes.nodes[(leader + 2) % 3].name);
-    // A late acknowledgement of an earlier entry would count as progress.
-    let last = nodes.write(leader, "a=0").await;
-    let synced = |n: &Nodes| n.cluster(leader).status().members.iter().all(|member| member.matched >= Some(last));
-    nodes.until("all members have synced", synced).await;
     disks[hung].0.store(u64::MAX, Ordering::Relaxed);
     nodes.write(leader, "a=1").await;
     let removal = nodes.cluster(leader).remove_member(healthy, soon()).await;

@@ -22,7 +22,7 @@ int fsync(int file) {
     sprintf(link, "/proc/self/fd/%d", file);
     prctl(PR_GET_NAME, thread);
     if (readlink(link, path, sizeof path - 1) > 0 && (CHOSEN))
-        for (close(creat("hanging", 0600)); access("hung.c", F_OK) == 0;) usleep(10000);
+        for (close(creat("hanging", 0600)); access("hung.c", F_OK) == 0 && (CHOSEN);) usleep(10000);
     return 0;
 }
 int fdatasync(int file) { return fsync(file); }
@@ -67,6 +67,34 @@ fn a_single_node_answers_while_a_sync_hangs_on_its_consensus_thread() {
         writing.join().unwrap()
     });
     assert_eq!(found(node, "(uid=new*)"), Some(added));
+}
+
+#[test]
+fn a_cluster_works_around_a_hung_disk_and_names_it() {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions::default());
+    cluster.nodes.iter_mut().for_each(|node| start_on_hung_disk(node, r#"access("armed", F_OK) == 0"#));
+    cluster.wait_ready(Duration::from_secs(60));
+    load(&cluster.nodes[0], &people(1));
+    // First a follower hangs, and then the leader.
+    for (offset, level, readiness) in [(1, "strict", 503), (0, "prefer", 200)] {
+        cluster.nodes[0].admin_ok(&["config", "set", "reads.level", level]);
+        let leader = cluster.leader();
+        let (hung, healthy) = (&cluster.nodes[(leader + offset) % 3], &cluster.nodes[(leader + 2) % 3]);
+        eventually(hung, |node| found(node, "(uid=u0)") == Some(1));
+        let armed = file(hung, "armed", "");
+        Client::admin(healthy.ldap).unwrap().add_person(SUFFIX, level).unwrap().ok();
+
+        eventually(hung, |node| answers(node, "/ready?write", 503, "its disk hangs"));
+        assert!(answers(hung, "/ready", readiness, "") && answers(hung, "/metrics", 200, "bindery_"));
+        assert!(answers(healthy, "/ready?write", 200, ""));
+        for command in ["status", "healthcheck"] {
+            has(&text(&healthy.admin(&[command])), "its disk hangs");
+        }
+
+        std::fs::remove_file(armed).unwrap();
+        eventually(hung, |node| answers(node, "/ready?write", 200, ""));
+        eventually(hung, |node| found(node, &format!("(uid={level})")) == Some(1));
+    }
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::admin::shared::Shared;
 use crate::host::{disk, process};
 use crate::observe::activity;
 use crate::observe::activity::operations::OperationTotals;
-use crate::observe::readiness::read_obstacles;
+use crate::observe::readiness::{DISK_HANGS, read_obstacles};
 use crate::replica::{clock, last_backup, repair, seed};
 
 /// A node that does not answer within this time is shown as unreachable.
@@ -61,6 +61,9 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     }
     if status.trouble.is_empty() && seed::is_pending(&parts.directory.view()) {
         status.trouble = seed::PENDING.to_owned();
+    }
+    if cluster.disk_hangs {
+        status.trouble = DISK_HANGS.to_owned();
     }
     if parts.reads.differs() {
         status.trouble = DIVERGED.to_owned();

@@ -240,7 +240,7 @@ fn consensus(text: &mut Exposition, status: &ClusterStatus) {
     for peer in &peers {
         lag.sample(&[("peer", &peer.name)], end.saturating_sub(peer.matched.unwrap_or(0)));
     }
-    let help = "Time since the leader last heard from a peer.";
+    let help = "Time since the leader last heard from a peer, or since the peer's disk began to hang.";
     let mut contact = text.family("bindery_raft_peer_contact_seconds", Kind::Gauge, help);
     for peer in &peers {
         if let Some(ms) = peer.last_contact_ms {
