@@ -26,7 +26,7 @@ const TRACE: &str = "BINDERY_SIMULATION_TRACE";
 const HANG_TIMEOUT: Duration = Duration::from_secs(300);
 /// Each flaw must be detected within this many seeds.
 const SEEDS_TO_FIND: u64 = 60;
-/// Simulations per child process, to amortise about 50 ms of CPU time at start-up.
+/// Simulations per child process, which share the cost of its start.
 const SEEDS_IN_PROCESS: u64 = 20;
 
 fn from_environment(name: &str) -> Option<u64> {
