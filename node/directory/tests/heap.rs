@@ -186,7 +186,8 @@ fn fill(node: &mut Node, folder: &Path, people: u64) {
     assert_eq!(done.entries, people + 1);
 }
 
-fn find(node: &Node, filter: &str) -> usize {
+/// Returns for each result how far the heap has grown when it is ready to send.
+fn find(node: &Node, filter: &str) -> Vec<usize> {
     let filter = Filter::parse(filter).unwrap();
     let request = SearchRequest {
         for_replica: false,
@@ -195,7 +196,7 @@ fn find(node: &Node, filter: &str) -> usize {
         base: SUFFIX,
         scope: Scope::Subtree,
         filter: &filter,
-        selection: &[],
+        selection: &[b"*", b"+"],
         types_only: false,
         manage_dsa_it: false,
         aliases: Deref::default(),
@@ -203,11 +204,11 @@ fn find(node: &Node, filter: &str) -> usize {
         size_limit: None,
         resume_after: None,
         page_size: None,
-        large_bytes: 0,
+        large_bytes: u64::MAX,
     };
-    let mut found = 0;
+    let (before, mut found) = (HELD.load(Ordering::Relaxed), Vec::new());
     let visit = &mut |_: bindery_directory::SearchItem<'_>| {
-        found += 1;
+        found.push(HELD.load(Ordering::Relaxed).saturating_sub(before));
         Flow::Continue
     };
     node.directory.view().search(&request, &Identity::Admin, &mut || Check::Continue, visit).unwrap();
@@ -218,7 +219,7 @@ fn find(node: &Node, filter: &str) -> usize {
 fn work(node: &mut Node, people: u64) {
     for step in 0..1_500u64 {
         let number = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) % people;
-        assert_eq!(find(node, &format!("(uid=u{number})")), 1);
+        assert_eq!(find(node, &format!("(uid=u{number})")).len(), 1);
         if step % 3 == 0 {
             let changes =
                 vec![(ChangeKind::Replace, "mail".to_owned(), vec![format!("new{step}@example.com").into_bytes()])];
@@ -231,8 +232,17 @@ fn work(node: &mut Node, people: u64) {
             node.run(&add_block::prepare(&Identity::Admin, block, ExistingMode::Error).unwrap());
         }
     }
-    assert_eq!(find(node, "(description=*there is no such text*)"), 0);
+    assert_eq!(find(node, "(description=*there is no such text*)").len(), 0);
     node.directory.checkpoint().unwrap();
+}
+
+/// Returns the heap that it takes to send an entry whose operational attributes follow a photo.
+fn read_photo(node: &mut Node, photo_bytes: usize) -> usize {
+    let changes = vec![(ChangeKind::Add, "jpegPhoto".to_owned(), vec![vec![7; photo_bytes]])];
+    let request = ModifyRequest { dn: format!("uid=u1,{SUFFIX}"), changes };
+    let command = modify::prepare(&node.directory.view(), &Identity::Admin, request).unwrap();
+    node.run(&command);
+    find(node, "(uid=u1)")[0]
 }
 
 /// Returns the peak heap growth during the load, the peak during `work`, and the size of the store
@@ -242,6 +252,8 @@ fn measure(people: u64) -> (usize, usize, usize) {
     let mut node = founded(&folder.path().join("store"));
     let ((), loading) = peak_of(|| fill(&mut node, folder.path(), people));
     let ((), working) = peak_of(|| work(&mut node, people));
+    let reading = read_photo(&mut node, MIB / 4);
+    assert!((MIB / 4..MIB / 3).contains(&reading), "{reading} bytes for one copy of the photo");
     (loading, working, node.directory.store_stats().file_bytes as usize)
 }
 

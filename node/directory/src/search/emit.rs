@@ -222,6 +222,8 @@ fn put_large(
     let set_bytes = usize::try_from(size.bytes).ok().filter(|bytes| *bytes <= MAX_ENTRY_BYTES);
     let set_bytes =
         set_bytes.ok_or_else(|| DirectoryError::inconsistent(format!("entry {id}: absurd size of {name}")))?;
+    // Without room to spare, the next attribute would move all of this to a larger buffer.
+    out.reserve(set_bytes + set_bytes / 16);
     attribute.put_ber_head(name, set_bytes, out);
     out_of_line::put_ber(&view.store, id, attribute, size, out)?;
     if let Some(set) = view.respelled_set(attribute_type, Values::new(&out[out.len() - set_bytes..])) {
