@@ -1,7 +1,7 @@
 //! What the followers report about their disks.
 //!
 //! A follower answers heartbeats even while its disk hangs. Each response therefore tells how long
-//! its log has been waiting. This only informs operators: consensus does not depend on it.
+//! its log has been waiting. Only the status and warnings use that, and consensus does not.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
