@@ -2,14 +2,6 @@
 
 use std::process::ExitCode;
 
-/// The `memory` setting limits the whole process, including pages that the allocator retains.
-/// jemalloc releases freed pages promptly, whereas glibc's allocator has to be restricted to a few
-/// arenas. Compared with that, searches are 20% faster, modifies are 5% faster, and peak memory is
-/// lower.
-#[cfg(feature = "jemalloc")]
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 /// Releases freed pages to the OS after 10 ms, and large blocks immediately. Most pages are reused
 /// within a millisecond, so releasing all of them immediately would cost a bulk load 10% of its
 /// CPU time. Trimming the threads' caches after every 64 KiB, the default, would cost a write 5%

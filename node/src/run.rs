@@ -93,6 +93,7 @@ pub enum RunError {
 /// Runs a node until SIGTERM or SIGINT. LDAP runs on `clients`, and everything else on
 /// the caller's runtime, to which `errands` belong.
 pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Result<(), RunError> {
+    bindery_heap::set_spare_bytes(config.budget.spare_heap_bytes as usize);
     let started = SystemTime::now();
     let mut signalled = std::pin::pin!(stop_signal().map_err(RunError::Signals)?);
     let _lock = lock::data_directory(&config.data)?;

@@ -255,6 +255,11 @@ impl Node {
         self.status_bytes("VmHWM:") - TEST_BUILD_BYTES
     }
 
+    /// Returns the number of page faults so far that needed no disk.
+    pub fn page_faults(&self) -> u64 {
+        stat_field(self.pid(), 10).and_then(|count| count.parse().ok()).expect("a running process")
+    }
+
     /// Returns the number of open file descriptors.
     pub fn descriptors(&self) -> usize {
         std::fs::read_dir(format!("/proc/{}/fd", self.pid())).expect("a running process").count()
@@ -301,8 +306,13 @@ pub fn signal(pid: u32, signal: rustix::process::Signal) {
 
 /// Returns false if the process is paused or has ended.
 fn is_running(pid: u32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S', 'D']))
+    stat_field(pid, 3).is_some_and(|state| state.starts_with(['R', 'S', 'D']))
+}
+
+/// Returns a field after the process's name, by its number in proc_pid_stat(5).
+fn stat_field(pid: u32, number: usize) -> Option<String> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.rsplit_once(") ")?.1.split(' ').nth(number - 3).map(str::to_owned)
 }
 
 /// Creates a CA and certificates for every node, for `admin` and for `viewer`.

@@ -1,11 +1,11 @@
-//! Entries far larger than a page: a group of 200,000 members and a 10 MiB photograph. With the
-//! minimum `memory` setting, the resident size must stay below 110 % of that setting.
+//! The memory that a node takes for entries far larger than a page.
 
 use std::time::Instant;
 
 use bindery_tests::client::{Client, search};
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
-use bindery_wire::request::ChangeOperation::{Add, Delete};
+use bindery_tests::count::scaled;
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_wire::request::ChangeOperation::{Add, Delete, Replace};
 
 const MIB: u64 = 1 << 20;
 const MEMORY_MIB: u64 = 128;
@@ -22,14 +22,11 @@ fn member(number: usize) -> String {
 
 #[test]
 fn a_group_of_200_000_and_a_photograph_of_10_mib_stay_within_the_memory_limit() {
-    let memory = format!("{MEMORY_MIB}MiB");
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, memory, ..Default::default() });
+    let (cluster, mut client) = start_with_suffix(MEMORY_MIB);
     let node = &cluster.nodes[0];
-    let mut client = Client::admin(node.ldap).expect("a connection");
     let report = |what: &str| println!("{what}: peak {} MiB", node.resident_peak_bytes() / MIB);
     report("idle");
 
-    client.add(SUFFIX, &[("objectClass", &["domain"])]).expect("an answer").ok();
     // Create the group with half of its members, and add the rest with modifies.
     let group = format!("cn=everybody,{SUFFIX}");
     let first: Vec<String> = (0..MEMBERS / 2).map(member).collect();
@@ -45,13 +42,7 @@ fn a_group_of_200_000_and_a_photograph_of_10_mib_stay_within_the_memory_limit() 
     report("group");
 
     let photograph: String = (0..PHOTOGRAPH_BYTES).map(|at| char::from(b' ' + (at % 91) as u8)).collect();
-    client
-        .add(
-            &format!("cn=portrait,{SUFFIX}"),
-            &[("objectClass", &["inetOrgPerson"]), ("sn", &["x"]), ("jpegPhoto", &[&photograph])],
-        )
-        .expect("an answer")
-        .ok();
+    add_portrait(&mut client, &format!("cn=portrait,{SUFFIX}"), &photograph);
     report("photograph");
 
     // Add one member, remove another, and compare both.
@@ -79,8 +70,65 @@ fn a_group_of_200_000_and_a_photograph_of_10_mib_stay_within_the_memory_limit() 
     assert!(dump.len() > MEMBERS * 40 + PHOTOGRAPH_BYTES, "{}", dump.len());
     report("dumped");
     client.delete(&group).expect("an answer").ok();
-    let peak = node.resident_peak_bytes();
     report("deleted");
-    let limit = MEMORY_MIB * MIB / 10 * 11;
+    assert_within(node, MEMORY_MIB);
+}
+
+fn assert_within(node: &Node, memory_mib: u64) {
+    let (peak, limit) = (node.resident_peak_bytes(), memory_mib * MIB / 10 * 11);
     assert!(peak < limit, "{} MiB resident, {} MiB allowed\n{}", peak / MIB, limit / MIB, node.output());
+}
+
+fn start_with_suffix(memory_mib: u64) -> (ProcessCluster, Client) {
+    let memory = format!("{memory_mib}MiB");
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, memory, ..Default::default() });
+    let mut client = Client::admin(cluster.nodes[0].ldap).expect("a connection");
+    client.add(SUFFIX, &[("objectClass", &["domain"])]).expect("an answer").ok();
+    (cluster, client)
+}
+
+fn add_portrait(client: &mut Client, dn: &str, photo: &str) {
+    let attributes = [("objectClass", &["inetOrgPerson"][..]), ("sn", &["x"]), ("jpegPhoto", &[photo])];
+    client.add(dn, &attributes).expect("an answer").ok();
+}
+
+fn assert_photo(client: &mut Client, dn: &str, photo: &str) {
+    let found = client.search(&search(dn, "(sn=x)")).expect("an answer").ok();
+    assert!(found.entries[0].values("jpegPhoto") == [photo], "{dn} has another photo");
+}
+
+#[test]
+fn reading_a_photo_again_takes_no_fresh_pages() {
+    let (cluster, mut client) = start_with_suffix(256);
+    let (node, dn, photo) = (&cluster.nodes[0], format!("cn=portrait,{SUFFIX}"), "p".repeat(1_000_000));
+    add_portrait(&mut client, &dn, &photo);
+    let mut faults = [(); 15].map(|()| {
+        let before = node.page_faults();
+        assert_photo(&mut client, &dn, &photo);
+        node.page_faults() - before
+    });
+    faults.sort_unstable();
+    // Each fresh copy would cause 245.
+    assert!(faults[7] < 100, "{faults:?}");
+}
+
+#[test]
+fn photos_of_many_sizes_stay_within_the_memory_limit() {
+    let memory_mib = scaled(192, 512);
+    let (cluster, _) = start_with_suffix(memory_mib as u64);
+    let (node, address) = (&cluster.nodes[0], cluster.nodes[0].ldap);
+    // The photos have 2 MB on average, so they overflow the page cache.
+    let work = |first: usize| {
+        for number in (first..memory_mib / 2).step_by(READERS) {
+            // The peak must include the hashes of logins.
+            let mut client = Client::admin(address).expect("a connection");
+            let (dn, photo) = (format!("cn={number},{SUFFIX}"), format!("{number:100}").repeat(number * 7919 % 40_000));
+            add_portrait(&mut client, &dn, &photo[..photo.len() / 3]);
+            client.modify(&dn, &[(Replace, "jpegPhoto", &[&photo])]).expect("an answer").ok();
+            assert_photo(&mut client, &dn, &photo);
+        }
+    };
+    std::thread::scope(|scope| (1..=READERS).for_each(|first| drop(scope.spawn(move || work(first)))));
+    println!("memory {memory_mib} MiB: peak {} MiB", node.resident_peak_bytes() / MIB);
+    assert_within(node, memory_mib as u64);
 }

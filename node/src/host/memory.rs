@@ -45,6 +45,9 @@ const LOG_TAIL_MAX_BYTES: u64 = 16 * MIB;
 const INDEX_CHANGES_MAX_BYTES: u64 = 32 * MIB;
 const INSTALL_ARENA_MAX_BYTES: u64 = 64 * MIB;
 
+/// The cap on freed blocks that the heap keeps. It holds all copies of the largest recycled size.
+const SPARE_HEAP_MAX_BYTES: u64 = 64 * MIB;
+
 /// The ratio of the arena's size to that of its frame descriptors and page table.
 const TABLES_DIVISOR: u64 = 32;
 
@@ -69,6 +72,9 @@ pub struct Budget {
     pub commands_bytes: u64,
     /// The overhead that does not depend on `memory`.
     pub fixed_bytes: u64,
+    /// Freed blocks that the heap keeps for reuse. They count towards the 10 % margin, which leaves
+    /// no room for them on the smallest node.
+    pub spare_heap_bytes: u64,
 }
 
 impl Budget {
@@ -90,6 +96,7 @@ impl Budget {
             connections_bytes,
             commands_bytes,
             fixed_bytes: FIXED_BYTES,
+            spare_heap_bytes: (extra / 24).min(SPARE_HEAP_MAX_BYTES),
         };
         assert!(budget.total_bytes() <= memory_bytes, "{budget:?} is more than {memory_bytes} bytes");
         budget
@@ -158,7 +165,7 @@ impl Budget {
         (self.commands_bytes / 2).min(INSTALL_ARENA_MAX_BYTES)
     }
 
-    /// Returns the sum of all parts.
+    /// Returns the sum of all parts, without the margin.
     pub fn total_bytes(&self) -> u64 {
         self.arena_bytes
             + self.tables_bytes
@@ -179,6 +186,7 @@ mod tests {
         for memory in [128 * MIB, 129 * MIB, 200 * MIB, 256 * MIB, 512 * MIB, GIB, 4 * GIB, 64 * GIB, 1024 * GIB] {
             let budget = Budget::divide(memory);
             assert!(budget.total_bytes() <= memory, "{memory}: {budget:?}");
+            assert!(memory / 10 - budget.spare_heap_bytes >= MEMORY_MIN_BYTES / 10, "{memory}: {budget:?}");
             // Only rounding the arena down to whole MiB may leave memory unassigned.
             assert!(memory - budget.total_bytes() < 3 * MIB, "{memory}: {budget:?}");
         }

@@ -13,6 +13,7 @@ use std::process::Command;
 const ALLOWED: &[(&str, &[&str])] = &[
     ("bindery-proto", &[]),
     ("bindery-raft", &["bindery-proto"]),
+    ("bindery-heap", &[]),
     ("bindery-wire", &[]),
     ("bindery-model", &[]),
     ("bindery-store", &[]),
@@ -27,6 +28,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "bindery-proto",
             "bindery-raft",
             "bindery-store",
+            "bindery-heap",
             "bindery-wire",
         ],
     ),
