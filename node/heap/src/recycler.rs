@@ -144,7 +144,7 @@ impl<A: GlobalAlloc> Recycler<A> {
             return unsafe { self.source.realloc(start, padded(old), padded(new).size()) };
         };
         if !moved.is_null() {
-            // SAFETY: the blocks are distinct and long enough, and the caller gives up the old one.
+            // SAFETY: the blocks are distinct and long enough. The caller gives up the old one.
             unsafe {
                 ptr::copy_nonoverlapping(start, moved, old.size().min(bytes));
                 self.dealloc(start, old);

@@ -72,8 +72,8 @@ pub struct Budget {
     pub commands_bytes: u64,
     /// The overhead that does not depend on `memory`.
     pub fixed_bytes: u64,
-    /// Freed blocks that the heap keeps for reuse. They count towards the 10 % margin, which leaves
-    /// no room for them on the smallest node.
+    /// Freed blocks that the heap keeps for reuse. They count towards the 10 % margin, which
+    /// leaves no room for them on the smallest node.
     pub spare_heap_bytes: u64,
 }
 
