@@ -14,7 +14,7 @@ use crate::core::applier::Applier;
 use crate::core::apply::ApplyState;
 use crate::core::state_machine::{Raft, StateMachine};
 use crate::data_dir::identity::{IdentityStore, Membership};
-use crate::data_dir::log::{open_log, reconcile_log};
+use crate::data_dir::log::{open_log, reconcile_log, seed_log};
 use crate::errands::Shortcut;
 use crate::error::StartError;
 use crate::freshness::Freshness;
@@ -169,6 +169,12 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         blocking.run(move || open_log(&inner.options, &mut inner.identity.lock(), member)).await?
     };
     reconcile_log(&inner.options, &log, &*inner.machine, member.node_id).await?;
+    let plan = inner.identity.lock().get().plan.clone().filter(|p| p.cluster_id == member.cluster_id);
+    if let Some(plan) = plan
+        && inner.machine.applied().position.is_none()
+    {
+        seed_log(&inner.options, &log, &plan).await?;
+    }
     let weak = Arc::downgrade(inner);
     let is_sole = move || weak.upgrade().is_some_and(|inner| inner.tenure.get().is_some_and(|own| own.is_sole()));
     let shortcut = Shortcut::new(inner.options.errands.clone(), is_sole);
@@ -191,27 +197,12 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     let config = Arc::new(config(&inner.options)?);
     let applier = Applier::start(apply.clone(), blocking.clone(), log.watch_durable(), inner.options.fatal.clone());
     let state_machine = StateMachine { state: apply.clone(), applier: applier.with_shortcut(shortcut) };
-    let core = |e: &dyn std::fmt::Display| StartError::Core(e.to_string());
     let raft: Raft =
         runtime::scope(seed(&*inner.randomness), Raft::new(member.node_id, config, dialer, log.clone(), state_machine))
             .await
-            .map_err(|e| core(&e))?;
+            .map_err(|e| StartError::Core(e.to_string()))?;
     addresses.follow(raft.metrics());
     apply.set_started();
-    let plan = inner.identity.lock().get().plan.clone().filter(|p| p.cluster_id == member.cluster_id);
-    if let Some(plan) = plan
-        && !raft.is_initialized().await.map_err(|e| core(&e))?
-        && inner.machine.applied().position.is_none()
-    {
-        // All founders initialise with the same membership. A restart skips this step.
-        let members = plan.members();
-        match raft.initialize(members).await {
-            Ok(()) => {}
-            // Another founder has already contacted this node.
-            Err(openraft::errors::RaftError::APIError(_)) => {}
-            Err(error) => return Err(core(&error)),
-        }
-    }
     let (barriers, waiting) = barrier::queue();
     let (proposer, proposed) = proposals::queue(inner.options.max_pending_proposals);
     let (forwarder, forwarded) = proposals::queue(inner.options.max_pending_proposals);

@@ -1,13 +1,18 @@
 //! Opens the log that belongs to the data directory's identity.
 
+use std::io;
 use std::path::PathBuf;
 
+use openraft::EntryPayload;
+use openraft::storage::RaftLogStorageExt;
+
 use super::identity::{IdentityStore, Membership};
+use super::plan::{FIRST_FOUNDER_ID, Plan};
 use crate::error::StartError;
 use crate::log::{LogError, LogIdentity, LogStore, StoreOptions};
 use crate::machine::Machine;
 use crate::options::Options;
-use crate::types::log_id;
+use crate::types::{Entry, log_id, make_log_id};
 
 fn log_path(options: &Options) -> PathBuf {
     options.data_dir.join("log")
@@ -62,4 +67,17 @@ pub(crate) async fn reconcile_log(
 ) -> Result<(), StartError> {
     let Some(applied) = machine.applied().position else { return Ok(()) };
     log.reconcile(log_id(&applied), me).await.map_err(|source| StartError::Io { path: log_path(options), source })
+}
+
+/// Gives a founder's unused log its first entry, which is the same on all founders.
+///
+/// openraft's `initialize` would also campaign, without a pre-vote. A late founder would then
+/// depose the leader that the others have elected.
+pub(crate) async fn seed_log(options: &Options, log: &LogStore, plan: &Plan) -> Result<(), StartError> {
+    if log.vote().is_some() || log.range().1.is_some() {
+        return Ok(());
+    }
+    let payload = EntryPayload::Membership(plan.membership());
+    let appended = log.clone().blocking_append([Entry { log_id: make_log_id(0, FIRST_FOUNDER_ID, 0), payload }]).await;
+    appended.map_err(|error| StartError::Io { path: log_path(options), source: io::Error::other(error) })
 }

@@ -6,8 +6,9 @@ use bindery_proto::raft as wire;
 use bytes::Bytes;
 
 use crate::codec::{CodecError, sixteen};
-use crate::types::Member;
+use crate::types::{Member, Membership};
 
+pub(crate) const FIRST_FOUNDER_ID: u64 = 1;
 /// Founders have ids from 1 up to this number. Members that join later have higher ids.
 pub(crate) const MAX_FOUNDERS: usize = 1024;
 
@@ -36,15 +37,15 @@ impl Plan {
         self.founders.iter().map(|f| f.name.clone()).collect()
     }
 
-    /// Returns the initial membership.
-    pub fn members(&self) -> BTreeMap<u64, Member> {
+    /// Returns the initial membership, in which every founder votes.
+    pub fn membership(&self) -> Membership {
         let member = |f: &Founder| Member {
             name: f.name.clone(),
             address: f.address.clone(),
             incarnation: f.incarnation,
             replica: false,
         };
-        self.founders.iter().map(|f| (f.id, member(f))).collect()
+        self.founders.iter().map(|f| (f.id, member(f))).collect::<BTreeMap<_, _>>().into()
     }
 
     pub fn to_wire(&self) -> wire::Plan {

@@ -11,17 +11,13 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::identity::{Identity, IdentityStore, Membership};
-use super::plan::{Founder, Plan};
+use super::plan::{FIRST_FOUNDER_ID, Founder, Plan};
 use crate::clock::{Randomness, random_16};
 use crate::codec::membership_to_wire;
 use crate::error::StartError;
 use crate::files::LogFiles;
 use crate::machine::{Applied, MembershipRecord};
 use crate::position::LogPosition;
-use crate::types;
-
-/// The Raft id of the only member, the same as a first founder's.
-const ID: u64 = 1;
 
 /// A single-node cluster that has not been written to disk yet.
 pub struct NewCluster {
@@ -34,21 +30,19 @@ impl NewCluster {
     /// applied up to `index`.
     pub fn new(name: &str, address: &str, index: u64, randomness: &dyn Randomness) -> NewCluster {
         let (incarnation, cluster_id) = (random_16(randomness), random_16(randomness));
-        let founder = Founder { id: ID, name: name.to_owned(), address: address.to_owned(), incarnation };
+        let founder = Founder { id: FIRST_FOUNDER_ID, name: name.to_owned(), address: address.to_owned(), incarnation };
         let plan = Plan { cluster_id, founders: vec![founder] };
-        let position = LogPosition { term: 1, leader: ID, index };
-        let members =
-            types::Membership::new(vec![[ID].into()], plan.members()).expect("the only voter is among the members");
+        let position = LogPosition { term: 1, leader: FIRST_FOUNDER_ID, index };
         let membership = MembershipRecord {
             position: Some(position),
-            bytes: Bytes::from(membership_to_wire(&members).encode_to_vec()),
+            bytes: Bytes::from(membership_to_wire(&plan.membership()).encode_to_vec()),
         };
         NewCluster {
             identity: Identity {
                 name: name.to_owned(),
                 incarnation,
                 plan: Some(plan),
-                member: Some(Membership { cluster_id, node_id: ID }),
+                member: Some(Membership { cluster_id, node_id: FIRST_FOUNDER_ID }),
                 log_in_use: false,
                 removed: false,
             },

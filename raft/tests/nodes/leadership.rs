@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::support::{Nodes, barrier, soon};
+use crate::support::{Nodes, barrier, free_address, soon};
 use bindery_raft::{Clock, ProposeError, Role, SystemClock};
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -57,7 +57,10 @@ async fn a_node_with_a_wrong_clock_never_stamps_after_its_start() {
 async fn a_node_that_comes_back_does_not_disturb_the_leader() {
     // Use long timeouts, so that a leader on a busy host does not look dead.
     let mut nodes = Nodes::formed(3, |options| options.election_ms = (1000, 2000)).await;
-    nodes.write(0, "a=1").await;
+    // An election may have two candidates. It is over only when every node follows the winner.
+    for n in 0..3 {
+        nodes.write(n, "a=1").await;
+    }
     let leader = nodes.leader().await;
     let term = nodes.cluster(leader).status().term;
     for round in 0..3 {
@@ -67,6 +70,26 @@ async fn a_node_that_comes_back_does_not_disturb_the_leader() {
         nodes.nodes[away].start().await;
         nodes.write(away, &format!("r{round}=1")).await;
     }
+    let status = nodes.cluster(leader).status();
+    assert_eq!((status.role, status.term), (Role::Leader, term));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_founder_does_not_disturb_the_leader() {
+    let mut nodes = Nodes::new(3, |options| options.election_ms = (1000, 2000));
+    // The last founder accepts the plan, but cannot ask the others whether it was committed.
+    for peer in &mut nodes.nodes[2].options.peers[..2] {
+        peer.address = free_address().to_string();
+    }
+    nodes.start_all().await;
+    nodes.write(0, "a=1").await;
+    assert_eq!(nodes.cluster(2).status().node_id, None);
+    let leader = nodes.leader().await;
+    let term = nodes.cluster(leader).status().term;
+    nodes.nodes[2].kill().await;
+    nodes.nodes[2].options.peers = nodes.nodes[0].options.peers.clone();
+    nodes.nodes[2].start().await;
+    nodes.write(2, "b=1").await;
     let status = nodes.cluster(leader).status();
     assert_eq!((status.role, status.term), (Role::Leader, term));
 }

@@ -78,7 +78,7 @@ pub struct Nodes {
 
 /// Returns a free port below the ephemeral range, so that no outgoing connection takes it while
 /// the node is stopped. [`listen`] rebinds it with SO_REUSEADDR.
-fn free_address() -> SocketAddr {
+pub fn free_address() -> SocketAddr {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let start = std::process::id().wrapping_mul(97);
     (0..8_000)
