@@ -255,6 +255,18 @@ impl Node {
         self.status_bytes("VmHWM:") - TEST_BUILD_BYTES
     }
 
+    /// Checks that the node has always stayed below 110 % of its `memory` setting.
+    #[track_caller]
+    pub fn assert_peak_within(&self, memory_mib: u64) {
+        let (peak, limit) = (self.resident_peak_bytes(), (memory_mib << 20) / 10 * 11);
+        assert!(peak < limit, "{} MiB resident, {} MiB allowed\n{}", peak >> 20, limit >> 20, self.output());
+    }
+
+    /// Returns whether the process has ended, without reaping it.
+    pub fn has_exited(&self) -> bool {
+        stat_field(self.pid(), 3).expect("an unreaped process") == "Z"
+    }
+
     /// Returns the number of page faults so far that needed no disk.
     pub fn page_faults(&self) -> u64 {
         stat_field(self.pid(), 10).and_then(|count| count.parse().ok()).expect("a running process")

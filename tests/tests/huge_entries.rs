@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
 use bindery_wire::request::ChangeOperation::{Add, Delete, Replace};
 
 const MIB: u64 = 1 << 20;
@@ -71,12 +71,7 @@ fn a_group_of_200_000_and_a_photograph_of_10_mib_stay_within_the_memory_limit() 
     report("dumped");
     client.delete(&group).expect("an answer").ok();
     report("deleted");
-    assert_within(node, MEMORY_MIB);
-}
-
-fn assert_within(node: &Node, memory_mib: u64) {
-    let (peak, limit) = (node.resident_peak_bytes(), memory_mib * MIB / 10 * 11);
-    assert!(peak < limit, "{} MiB resident, {} MiB allowed\n{}", peak / MIB, limit / MIB, node.output());
+    node.assert_peak_within(MEMORY_MIB);
 }
 
 fn start_with_suffix(memory_mib: u64) -> (ProcessCluster, Client) {
@@ -130,5 +125,5 @@ fn photos_of_many_sizes_stay_within_the_memory_limit() {
     };
     std::thread::scope(|scope| (1..=READERS).for_each(|first| drop(scope.spawn(move || work(first)))));
     println!("memory {memory_mib} MiB: peak {} MiB", node.resident_peak_bytes() / MIB);
-    assert_within(node, memory_mib as u64);
+    node.assert_peak_within(memory_mib as u64);
 }

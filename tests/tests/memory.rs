@@ -46,8 +46,7 @@ fn resident_memory_stays_below_110_percent_of_the_limit() {
         loaded / MIB,
         peak / MIB,
     );
-    let limit = MEMORY_MIB * MIB / 10 * 11;
-    assert!(peak < limit, "{} MiB resident, {} MiB allowed\n{}", peak / MIB, limit / MIB, node.output());
+    node.assert_peak_within(MEMORY_MIB);
 }
 
 /// The number of clients that request a large result and do not read it.

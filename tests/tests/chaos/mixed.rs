@@ -182,10 +182,10 @@ impl Chaos<'_> {
         let usual = clients.pad(LARGE_WRITE_BYTES);
         // A node that is cut off writes nothing, so it may not notice.
         let end = Instant::now() + Duration::from_secs(if self.is_long { 15 } else { 4 });
-        while !rig::has_exited(&self.cluster.nodes[node]) && Instant::now() < end {
+        while !self.cluster.nodes[node].has_exited() && Instant::now() < end {
             sleep_ms(100);
         }
-        if rig::has_exited(&self.cluster.nodes[node]) {
+        if self.cluster.nodes[node].has_exited() {
             self.count("FullDisk that stopped its node");
         }
         clients.pad(usual);

@@ -41,13 +41,9 @@ pub fn run(command: &mut Command) -> String {
     text(&output)
 }
 
-pub fn has_exited(node: &Node) -> bool {
-    std::fs::read_to_string(format!("/proc/{}/stat", node.pid())).unwrap().contains(") Z ")
-}
-
 #[track_caller]
 pub fn assert_running(node: &Node) {
-    assert!(!has_exited(node), "{} has exited by itself", node.name);
+    assert!(!node.has_exited(), "{} has exited by itself", node.name);
 }
 
 /// Prepares a cluster in which checkpoints, new log segments and purges are frequent.
