@@ -69,6 +69,8 @@ mod tests {
                 prop_assert!(sets.iter().any(|set| before.get_joint_config().contains(set)));
                 prop_assert!(before.supports_direct_transition_to(after), "openraft would insert a step");
             }
+            // The status takes the first set for the previous voters.
+            prop_assert!(start.get_joint_config().contains(&middle.get_joint_config()[0]));
             let stays = |id: &u64| goal.contains(id) || start.voter_ids().all(|voter| voter != *id);
             prop_assert_eq!(end, Membership::new_with_defaults(vec![goal.clone()], (0..256).filter(stays)));
         }

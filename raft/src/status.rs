@@ -30,6 +30,9 @@ pub struct MemberStatus {
     pub address: String,
     /// Whether the member counts towards quorums.
     pub voter: bool,
+    /// Whether the member is a voter whose promotion is complete. Until then, the cluster also
+    /// needs a majority of its previous voters, so administrators must not rely on this one.
+    pub full_voter: bool,
     /// Whether the member is a replica, which only an administrator can make a voter.
     pub replica: bool,
     /// The highest index known to be in the member's log. Only set on the leader.

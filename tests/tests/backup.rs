@@ -195,7 +195,7 @@ fn an_online_backup_is_consistent_and_restores_into_a_new_cluster() {
     let mut client = Client::admin(new.nodes[1].ldap).expect("a ready node");
     let deadline = Instant::now() + Duration::from_secs(20);
     while client.add_person(SUFFIX, "new-2").expect("a connection").code != 0 {
-        assert!(Instant::now() < deadline, "no write after the first node was killed");
+        assert!(Instant::now() < deadline, "no write without the first node: {:?}", new.nodes[1].admin(&["status"]));
         std::thread::sleep(Duration::from_millis(100));
     }
     let found = client.search(&search(SUFFIX, "(uid=new-*)").strict()).expect("an answer").ok();

@@ -95,7 +95,7 @@ pub fn member(member: &MemberStatus) -> proto::NodeStatus {
         name: member.name.clone(),
         id: Some(member.id),
         address: member.address.clone(),
-        voter: member.voter,
+        voter: member.full_voter,
         replica: member.replica,
         matched: member.matched,
         ..proto::NodeStatus::default()
@@ -111,7 +111,7 @@ pub fn own(status: &ClusterStatus) -> proto::NodeStatus {
         address: member.map(|member| member.address.clone()).unwrap_or_default(),
         reachable: true,
         trouble: status.trouble.clone().unwrap_or_default(),
-        voter: member.is_some_and(|member| member.voter),
+        voter: member.is_some_and(|member| member.full_voter),
         replica: member.is_some_and(|member| member.replica),
         role: role(status.role).into(),
         term: status.term,

@@ -62,6 +62,8 @@ impl Running {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
         let voters: Vec<u64> = membership.voter_ids().collect();
+        // A joint membership begins with the previous voters. A new cluster has committed none.
+        let settled = metrics.committed_membership_config.membership().get_joint_config().first();
         status.role = match metrics.state {
             ServerState::Learner => Role::Learner,
             ServerState::Follower => Role::Follower,
@@ -92,6 +94,7 @@ impl Running {
                     name: member.name.clone(),
                     address: member.address.clone(),
                     voter: voters.contains(id),
+                    full_voter: voters.contains(id) && settled.is_none_or(|settled| settled.contains(id)),
                     replica: member.replica,
                     matched: matched_index(&metrics, *id),
                     last_contact_ms: contact_ms.and_then(|ms| u64::try_from(ms).ok()),

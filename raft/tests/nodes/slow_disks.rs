@@ -193,3 +193,18 @@ async fn a_change_waits_for_the_first_commit_of_a_new_leader() {
     nodes.until("the new leader hears the others", heard).await;
     nodes.cluster(next).remove_member("n4", soon()).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_full_voters_survive_the_loss_of_the_first() {
+    let disks = SlowFiles::default();
+    let mut nodes = Nodes::new(3, |options| (options.expect, options.files) = (1, Arc::new(disks.clone())));
+    nodes.start_all().await;
+    nodes.all_members().await;
+    // This prolongs the joint phase of the promotions.
+    disks.0.store(150, Ordering::Relaxed);
+    let voters = |n: &Nodes| n.cluster(0).status().members.iter().filter(|member| member.full_voter).count();
+    nodes.until("all vote", |n| voters(n) == 3).await;
+    nodes.nodes[0].kill().await;
+    disks.0.store(0, Ordering::Relaxed);
+    nodes.write(nodes.leader().await, "a=1").await;
+}

@@ -38,7 +38,7 @@ fn find(cluster: &Cluster, name: &str) -> Option<MemberStatus> {
 
 fn reply(cluster: &Cluster, id: u64) -> MemberReply {
     let member = cluster.status().members.into_iter().find(|member| member.id == id);
-    let (voter, replica) = member.map(|member| (member.voter, member.replica)).unwrap_or_default();
+    let (voter, replica) = member.map(|member| (member.full_voter, member.replica)).unwrap_or_default();
     MemberReply { id, voter, replica: Some(replica), ..MemberReply::default() }
 }
 
@@ -123,7 +123,7 @@ async fn await_role(cluster: &Cluster, name: &str, replica: bool) {
     let mut goal = None;
     loop {
         match (find(cluster, name), cluster.status().commit) {
-            (Some(member), _) if member.voter => return,
+            (Some(member), _) if member.full_voter => return,
             (Some(member), Some(commit))
                 if replica && cluster.member_has_applied(member.id, *goal.get_or_insert(commit)).await =>
             {

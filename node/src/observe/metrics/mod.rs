@@ -224,7 +224,7 @@ fn consensus(text: &mut Exposition, status: &ClusterStatus) {
     text.known("bindery_raft_commit_index", "Highest log index known to be committed.", status.commit);
     text.known("bindery_raft_applied_index", "Highest log index applied here.", applied);
     text.known("bindery_raft_last_log_index", "Last log index on this node.", status.last_log);
-    let voters = status.members.iter().filter(|member| member.voter).count();
+    let voters = status.members.iter().filter(|member| member.full_voter).count();
     let mut members = text.family("bindery_raft_members", Kind::Gauge, "Members of the cluster.");
     members.sample(&[("votes", "yes")], voters);
     members.sample(&[("votes", "no")], status.members.len() - voters);
