@@ -32,6 +32,12 @@ impl ClockStatus {
         self.median_ahead_us.abs() > MAX_SKEW_US
     }
 
+    /// Returns whether the clock passes only for lack of a majority among the `known` clocks, so
+    /// that a missing voter could still decide against it.
+    pub(crate) fn is_undecided(&self, known: usize) -> bool {
+        !self.is_off() && self.agreeing * 2 <= known && known < self.voters
+    }
+
     /// Evaluates the known offsets of the voters' clocks from this node's, including its own if it
     /// votes. Returns `None` unless they cover a majority.
     pub(crate) fn evaluate(ahead_us: &[i64], voters: usize) -> Option<ClockStatus> {
@@ -146,6 +152,17 @@ mod tests {
         assert_eq!(evaluate(&[0, YEAR], 2), (false, 1));
         assert_eq!(evaluate(&[0, 0, YEAR, YEAR], 4), (false, 2));
         assert_eq!(evaluate(&[0, 0, YEAR, YEAR, YEAR], 5), (true, 2));
+    }
+
+    #[test]
+    fn only_a_tie_that_a_missing_voter_can_break_is_undecided() {
+        let undecided = |known: &[i64], voters| ClockStatus::evaluate(known, voters).unwrap().is_undecided(known.len());
+        assert!(undecided(&[0, YEAR], 3));
+        assert!(undecided(&[0, 0, -YEAR, -YEAR], 5));
+        assert!(!undecided(&[0, YEAR], 2));
+        assert!(!undecided(&[0, SECOND], 3));
+        assert!(!undecided(&[0, 0, YEAR], 5));
+        assert!(!undecided(&[0, YEAR, YEAR], 5));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::StreamExt;
-use tokio::time::Duration;
+use tokio::time::{Duration, Instant};
 
 use crate::state::clocks::{ClockStatus, Comparison, wall_offset_us};
 use crate::state::inner::Inner;
@@ -14,13 +14,17 @@ use crate::state::voters::Answer;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while there is no valid comparison. It is short because writes wait for one.
 const FIRST_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a tie waits for a missing voter, which may just be starting. Writes may have to wait
+/// too, so it is short.
+const TIE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
     let (weak_inner, weak_running) = (Arc::downgrade(inner), Arc::downgrade(running));
     inner.spawn(async move {
+        let mut tied_since = None;
         loop {
             let (Some(inner), Some(running)) = (weak_inner.upgrade(), weak_running.upgrade()) else { return };
-            inner.compare_clocks(&running).await;
+            inner.compare_clocks(&running, &mut tied_since).await;
             let pause = if running.clocks.status().is_some() { INTERVAL } else { FIRST_INTERVAL };
             drop((inner, running));
             tokio::time::sleep(pause).await;
@@ -29,7 +33,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
 }
 
 impl Inner {
-    async fn compare_clocks(&self, running: &Running) {
+    async fn compare_clocks(&self, running: &Running, tied_since: &mut Option<Instant>) {
         let wall_offset_us = wall_offset_us(&*self.clock);
         let metrics = running.metrics();
         let voters: Vec<u64> = metrics.membership_config.membership().voter_ids().collect();
@@ -47,7 +51,9 @@ impl Inner {
         }
         let known: Vec<i64> = ahead_us.iter().map(|(_, ahead)| *ahead).collect();
         // Keep the previous result while too few voters respond.
-        if let Some(status) = ClockStatus::evaluate(&known, voters.len()) {
+        let Some(status) = ClockStatus::evaluate(&known, voters.len()) else { return };
+        *tied_since = status.is_undecided(known.len()).then(|| tied_since.unwrap_or_else(Instant::now));
+        if tied_since.is_none_or(|since| since.elapsed() >= TIE_TIMEOUT) {
             running.clocks.record(Comparison { status, ahead_us, wall_offset_us });
         }
     }

@@ -54,6 +54,18 @@ async fn a_node_with_a_wrong_clock_never_stamps_after_its_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tie_between_two_clocks_waits_for_the_third_but_not_forever() {
+    let mut nodes = Nodes::formed(3, |options| options.election_ms = (1000, 2000)).await;
+    let wrong = nodes.leader().await;
+    nodes.nodes[(wrong + 1) % 3].kill().await;
+    let jumped = Instant::now();
+    nodes.nodes[wrong].clock.0.store(365 * 24 * HOUR_US, Ordering::Relaxed);
+    nodes.until("the tie counts", |n| n.cluster(wrong).clock().is_some()).await;
+    assert!(jumped.elapsed() >= Duration::from_secs(5), "{:?}", jumped.elapsed());
+    nodes.write(wrong, "a=1").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_comes_back_does_not_disturb_the_leader() {
     // Use long timeouts, so that a leader on a busy host does not look dead.
     let mut nodes = Nodes::formed(3, |options| options.election_ms = (1000, 2000)).await;
