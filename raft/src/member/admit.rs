@@ -9,7 +9,7 @@ use tokio::time::{Duration, Instant};
 use crate::codec::{MAX_MEMBERS, MAX_NAME_BYTES};
 use crate::data_dir::plan::MAX_FOUNDERS;
 use crate::joint::Step;
-use crate::metrics::{Metrics, last_contact, matched_index};
+use crate::metrics::{Metrics, last_contact, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 use crate::types::Member;
@@ -43,6 +43,10 @@ impl Inner {
         let (started, before) = (Instant::now(), running.metrics());
         loop {
             let metrics = running.metrics();
+            // Only a leader tracks the voters, so all of them would seem silent.
+            if leader_id(&metrics) != Some(running.id) {
+                return Err("the leader has changed; try again".into());
+            }
             let waited = started.elapsed();
             let answers = |id| last_contact(&metrics, id).is_some_and(|age| age < waited);
             // A member whose disk hangs still answers heartbeats.

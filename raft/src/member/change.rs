@@ -224,7 +224,8 @@ impl Inner {
         if membership.voter_ids().any(|voter| voter == id) {
             let left = membership.voter_ids().filter(|voter| *voter != id).collect();
             if let Err(why) = self.await_majority(running, &left).await {
-                return Outcome::Refused(why);
+                // Nothing has changed yet, so the next leader can start over.
+                return if running.leader() == Leader::Me { Outcome::Refused(why) } else { Outcome::NoLeader(why) };
             }
             let others = left.iter().filter_map(|id| membership.get_node(id));
             if id == running.id && !self.any_is_complete(others).await {

@@ -15,7 +15,7 @@ async fn a_cluster_forms_whatever_the_order_of_starts_and_writes_work_on_any_nod
             nodes.nodes[n].start().await;
             tokio::time::sleep(Duration::from_millis(300)).await;
         }
-        nodes.all_members().await;
+        nodes.agree_on_leader().await;
         for n in 0..3 {
             nodes.write(n, &format!("k{n}=v{n}")).await;
             // The node that took the write has applied it.
@@ -222,7 +222,7 @@ async fn members_are_added_and_removed_by_command() {
     for n in 0..3 {
         nodes.nodes[n].start().await;
     }
-    nodes.all_members().await;
+    nodes.agree_on_leader().await;
     nodes.write(0, "a=1").await;
     nodes.nodes[3].start().await;
     nodes
@@ -251,7 +251,7 @@ async fn a_replica_never_votes_until_it_is_promoted_and_the_leader_can_be_remove
         nodes.nodes[n].start().await;
     }
     // n4 is configured but not running. The founders bootstrap without it after the grace period.
-    nodes.all_members().await;
+    nodes.agree_on_leader().await;
     nodes.write(0, "a=1").await;
     nodes.nodes[3].start().await;
     nodes.all_members().await;

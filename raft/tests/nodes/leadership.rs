@@ -45,7 +45,7 @@ async fn a_node_with_a_wrong_clock_never_stamps_after_its_start() {
     let mut nodes = Nodes::new(3, |o| o.write_wait = Duration::from_secs(20));
     nodes.nodes[0].clock.0.store(365 * 24 * HOUR_US, Ordering::Relaxed);
     nodes.start_all().await;
-    nodes.all_members().await;
+    nodes.agree_on_leader().await;
     for n in 0..3 {
         nodes.write(n, &format!("k{n}=1")).await;
     }
@@ -69,10 +69,7 @@ async fn a_tie_between_two_clocks_waits_for_the_third_but_not_forever() {
 async fn a_node_that_comes_back_does_not_disturb_the_leader() {
     // Use long timeouts, so that a leader on a busy host does not look dead.
     let mut nodes = Nodes::formed(3, |options| options.election_ms = (1000, 2000)).await;
-    // An election may have two candidates. It is over only when every node follows the winner.
-    for n in 0..3 {
-        nodes.write(n, "a=1").await;
-    }
+    nodes.write(0, "a=1").await;
     let leader = nodes.leader().await;
     let term = nodes.cluster(leader).status().term;
     for round in 0..3 {

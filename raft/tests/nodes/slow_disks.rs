@@ -75,7 +75,7 @@ async fn with_slow_files(replicas: usize) -> (Nodes, Vec<SlowFiles>) {
     for node in &mut nodes.nodes[..3] {
         node.start().await;
     }
-    nodes.all_members().await;
+    nodes.agree_on_leader().await;
     for node in &mut nodes.nodes[3..] {
         node.options.replica = true;
         node.start().await;
@@ -171,6 +171,20 @@ async fn a_removal_does_not_count_on_a_voter_whose_disk_hangs() {
     let Err(ChangeError::Refused { why }) = removal else { panic!("{removal:?}") };
     assert!(why.starts_with(&format!("{} cannot keep up", nodes.nodes[hung].name)), "{why}");
     nodes.cluster(leader).remove_member(healthy, soon()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removal_that_waits_for_a_voter_continues_on_the_next_leader() {
+    let (nodes, disks) = with_slow_files(0).await;
+    let first = nodes.leader().await;
+    let (hung, next) = ((first + 1) % 3, &nodes.nodes[(first + 2) % 3].name);
+    disks[hung].0.store(u64::MAX, Ordering::Relaxed);
+    nodes.write(first, "a=1").await;
+    let (removal, ()) = tokio::join!(nodes.cluster(first).remove_member(&nodes.nodes[first].name, soon()), async {
+        nodes.cluster(first).transfer_leader(Some(next), soon()).await.unwrap();
+        disks[hung].0.store(0, Ordering::Relaxed);
+    });
+    removal.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -139,12 +139,23 @@ impl Nodes {
         self.nodes[n].cluster()
     }
 
-    /// Starts `count` nodes and waits until they have formed a cluster.
+    /// Starts `count` nodes and waits until they have formed a cluster and agree on its leader.
     pub async fn formed(count: usize, change: impl Fn(&mut Options)) -> Nodes {
         let mut nodes = Nodes::new(count, change);
         nodes.start_all().await;
         nodes.all_members().await;
+        nodes.agree_on_leader().await;
         nodes
+    }
+
+    /// Waits until all running nodes follow one leader. Before that, a second candidate of the same
+    /// election can still depose the winner.
+    pub async fn agree_on_leader(&self) {
+        self.until("all follow one leader", |nodes| {
+            let views: Vec<_> = nodes.statuses().iter().map(|status| (status.leader, status.term)).collect();
+            views.iter().all(|view| view.0.is_some() && *view == views[0])
+        })
+        .await;
     }
 
     pub async fn all_members(&self) {
