@@ -222,7 +222,8 @@ fn a_slow_disk_causes_no_election_or_data_loss() {
     let mut cluster = ProcessCluster::three();
     let clients = Clients::start(&cluster, WORK);
     clients.wait_for_writes(100, RECOVERY_TIMEOUT);
-    for (follow, longer_ms) in [(1, 300), (0, 100), (1, 700)] {
+    // To take over as the leader, a node must complete three syncs within an election timeout.
+    for (follow, longer_ms) in [(1, 300), (0, 50), (1, 700)] {
         let slow = (cluster.leader() + follow) % 3;
         cluster.nodes[slow].kill();
         cluster.nodes[slow].start_behind(trace::slow_syncs(Duration::from_millis(longer_ms)));

@@ -62,7 +62,7 @@ impl Running {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
         let voters: Vec<u64> = membership.voter_ids().collect();
-        // A joint membership begins with the previous voters. A new cluster has committed none.
+        // A joint membership begins with the previous voters. A new cluster has yet to commit any.
         let settled = metrics.committed_membership_config.membership().get_joint_config().first();
         status.role = match metrics.state {
             ServerState::Learner => Role::Learner,

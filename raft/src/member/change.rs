@@ -12,7 +12,7 @@ use wire::change_request::{Add, Change, Remove};
 
 use crate::codec::{member_from_wire, sixteen};
 use crate::error::ChangeError;
-use crate::metrics::leader_id;
+use crate::metrics::{leader_id, matched_index};
 use crate::rpc::envelope::certainly_unsent;
 use crate::state::inner::Inner;
 use crate::state::leader::Leader;
@@ -162,13 +162,21 @@ impl Inner {
         }
         let again = Duration::from_millis(self.options.election_ms.1);
         let mut last_try: Option<Instant> = None;
+        let mut goal = (metrics.vote, metrics.last_log_index);
         while Instant::now() < deadline {
-            match leader_id(&running.metrics()) {
+            let metrics = running.metrics();
+            if metrics.vote != goal.0 {
+                goal = (metrics.vote, metrics.last_log_index);
+            }
+            // A failed attempt stops writes for an election, which leaves a slow target further
+            // behind. So a named one must catch up first. Any other is already the best choice.
+            let is_ready = name.is_empty() || matched_index(&metrics, target) >= goal.1;
+            match leader_id(&metrics) {
                 Some(id) if id == target => return Outcome::Done(target),
                 Some(id) if id != running.id && name.is_empty() => return Outcome::Done(id),
                 // A third node won the election, so the caller must retry there.
                 Some(id) if id != running.id => return Outcome::NoLeader("leadership went to another node".into()),
-                Some(id) if id == running.id && last_try.is_none_or(|at| at.elapsed() >= again) => {
+                Some(_) if is_ready && last_try.is_none_or(|at| at.elapsed() >= again) => {
                     last_try = Some(Instant::now());
                     if self.hand_to(running, target).await.is_err() {
                         return Outcome::Unknown("this node is stopping".into());

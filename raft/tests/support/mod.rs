@@ -148,8 +148,8 @@ impl Nodes {
         nodes
     }
 
-    /// Waits until all running nodes follow one leader. Before that, a second candidate of the same
-    /// election can still depose the winner.
+    /// Waits until all running nodes follow one leader. Before that, a second candidate of the
+    /// same election can still depose the winner.
     pub async fn agree_on_leader(&self) {
         self.until("all follow one leader", |nodes| {
             let views: Vec<_> = nodes.statuses().iter().map(|status| (status.leader, status.term)).collect();
