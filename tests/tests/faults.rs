@@ -257,6 +257,8 @@ fn repeated_kills_leak_no_resources() {
     let extra = "[raft]\nretain_log = \"4MiB\"\ncheckpoint_s = 2\n".to_owned();
     let mut cluster = ProcessCluster::start(ClusterOptions { extra, ..ClusterOptions::default() });
     let clients = Clients::start(&cluster, Work { adds: false, ..WORK });
+    // With its default limit, the history would grow throughout the run.
+    cluster.nodes[0].admin_ok(&["config", "set", "history.mib", "1"]);
     let pause = Duration::from_secs(scaled(4, 20) as u64);
     let rounds = scaled(9, 180);
     let mut uses = Vec::new();
