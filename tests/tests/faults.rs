@@ -219,11 +219,17 @@ fn a_slow_disk_causes_no_election_or_data_loss() {
     if let Some(why) = trace::untraceable() {
         return println!("skipped: a_slow_disk_causes_no_election_or_data_loss: {why}");
     }
-    let mut cluster = ProcessCluster::three();
+    slow_down_in_turn(ProcessCluster::three(), &[(1, 300), (1, 700)]);
+    // To take over as the leader, a node must complete three syncs within an election timeout.
+    let extra = "[raft]\nelection_ms = [1000, 2000]\n".to_owned();
+    slow_down_in_turn(ProcessCluster::start(ClusterOptions { extra, ..ClusterOptions::default() }), &[(0, 100)]);
+}
+
+/// Each round names a node by its distance from the leader, and the delay of its syncs.
+fn slow_down_in_turn(mut cluster: ProcessCluster, rounds: &[(usize, u64)]) {
     let clients = Clients::start(&cluster, WORK);
     clients.wait_for_writes(100, RECOVERY_TIMEOUT);
-    // To take over as the leader, a node must complete three syncs within an election timeout.
-    for (follow, longer_ms) in [(1, 300), (0, 50), (1, 700)] {
+    for &(follow, longer_ms) in rounds {
         let slow = (cluster.leader() + follow) % 3;
         cluster.nodes[slow].kill();
         cluster.nodes[slow].start_behind(trace::slow_syncs(Duration::from_millis(longer_ms)));
