@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bindery_store::{OsFiles, Store, StoreOptions, TreeId};
 use bindery_tests::client::{Client, Search, search};
-use bindery_tests::process::{Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
 
 /// The tree of entries.
 const ENTRIES: TreeId = TreeId(1);
@@ -39,7 +39,9 @@ fn strict() -> Search {
 
 /// Returns three nodes, the last of which has a falsified entry.
 fn diverged_cluster() -> ProcessCluster {
-    let mut cluster = ProcessCluster::three();
+    // Use long timeouts, so that a leader on a busy host does not look dead.
+    let extra = "[raft]\nelection_ms = [1000, 2000]\n".to_owned();
+    let mut cluster = ProcessCluster::start(ClusterOptions { extra, ..ClusterOptions::default() });
     let mut client = Client::admin(cluster.nodes[0].ldap).expect("a connection");
     client.add_suffix().expect("an answer").ok();
     for uid in ["one", "victim", "two"] {
@@ -79,8 +81,11 @@ fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
     }
     assert!(cluster.nodes[0].admin_ok(&["status"]).contains("verify --repair"));
 
+    let leadership = || cluster.nodes[0].admin_ok(&["leader", "show", "-o", "json"]);
+    let before = leadership();
     let told = cluster.nodes[0].admin_ok(&["verify", "--repair"]);
     assert_eq!(told.matches("same").count(), 3, "{told}");
+    assert_eq!(leadership(), before, "the repair of a follower needs no election");
     let until = Instant::now() + Duration::from_secs(20);
     while there.search(&strict()).expect("an answer").outcome.code != 0 {
         assert!(Instant::now() < until, "the repaired node still refuses reads");
@@ -90,6 +95,15 @@ fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
     let mut client = Client::admin(cluster.nodes[0].ldap).expect("a connection");
     client.add_person(SUFFIX, "three").expect("an answer").ok();
     cluster.equal_dumps();
+}
+
+#[test]
+fn a_diverged_leader_hands_over_for_its_repair() {
+    let cluster = diverged_cluster();
+    cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", "node3"]);
+    let told = cluster.nodes[0].admin_ok(&["verify", "--repair"]);
+    assert_eq!(told.matches("same").count(), 3, "{told}");
+    assert_ne!(cluster.leader(), 2);
 }
 
 /// A restore would lose every write since the backup, although two nodes hold the right data.

@@ -26,8 +26,6 @@ const LOAD_BEGIN_TIMEOUT: Duration = Duration::from_secs(10);
 const REPLY_QUEUE_LEN: usize = 16;
 /// How long this node may take to reach a log index. It may have to fetch a snapshot first.
 const DIGESTS_TIMEOUT: Duration = Duration::from_secs(60 * 60);
-/// How long to wait for the leadership transfer before replacing the directory.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct PeerService {
     shared: Arc<Shared>,
@@ -105,7 +103,7 @@ impl peer_server::Peer for PeerService {
         }
         // This node applies nothing during the fetch, so it should not lead. If no other node can
         // take over, writes wait.
-        let _ = self.shared.parts.cluster.transfer_leader(None, Instant::now() + TRANSFER_TIMEOUT).await;
+        self.shared.parts.cluster.hand_over().await;
         self.shared.parts.fetcher.replace_from(peers);
         Ok(Response::new(RebuildReply {}))
     }
