@@ -28,7 +28,7 @@ use crate::state::requests::Proposed;
 use crate::state::running::Running;
 use crate::status::{ClusterStatus, Role};
 
-/// How long a graceful shutdown waits for the leadership transfer.
+/// How long a shutdown or a repair waits for the leadership transfer.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often to check whether the consensus core has stopped.

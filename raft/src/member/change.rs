@@ -12,7 +12,6 @@ use wire::change_request::{Add, Change, Remove};
 
 use crate::codec::{member_from_wire, sixteen};
 use crate::error::ChangeError;
-use crate::metrics::{leader_id, matched_index};
 use crate::rpc::envelope::certainly_unsent;
 use crate::state::inner::Inner;
 use crate::state::leader::Leader;
@@ -20,10 +19,10 @@ use crate::state::running::Running;
 use crate::types::Member;
 
 /// The polling interval while waiting for a leader or for a transfer.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the id of the member called `name`.
-fn named<'a>(mut members: impl Iterator<Item = (&'a u64, &'a Member)>, name: &str) -> Option<u64> {
+pub(super) fn named<'a>(mut members: impl Iterator<Item = (&'a u64, &'a Member)>, name: &str) -> Option<u64> {
     members.find(|(_, member)| member.name == name).map(|(id, _)| *id)
 }
 
@@ -137,56 +136,6 @@ impl Inner {
             Ok(outcome) => outcome,
             Err(_) => Outcome::Unknown("the deadline passed before the change was confirmed".into()),
         }
-    }
-
-    /// Transfers leadership, retrying until it has moved, because openraft's transfer is best
-    /// effort.
-    async fn transfer_here(&self, running: &Running, name: &str, deadline: Instant) -> Outcome {
-        let metrics = running.metrics();
-        let membership = metrics.membership_config.membership();
-        let target = if name.is_empty() {
-            running.successor()
-        } else {
-            let voters: Vec<u64> = membership.voter_ids().collect();
-            membership.nodes().find(|(id, m)| m.name == name && voters.contains(id)).map(|(id, _)| *id)
-        };
-        let Some(target) = target else {
-            return Outcome::Refused(if name.is_empty() {
-                "there is no other voter".into()
-            } else {
-                format!("{name:?} is not a voter")
-            });
-        };
-        if target == running.id {
-            return Outcome::Done(target);
-        }
-        let again = Duration::from_millis(self.options.election_ms.1);
-        let mut last_try: Option<Instant> = None;
-        let mut goal = (metrics.vote, metrics.last_log_index);
-        while Instant::now() < deadline {
-            let metrics = running.metrics();
-            if metrics.vote != goal.0 {
-                goal = (metrics.vote, metrics.last_log_index);
-            }
-            // A failed attempt stops writes for an election, which leaves a slow target further
-            // behind. So a named one must catch up first. Any other is already the best choice.
-            let is_ready = name.is_empty() || matched_index(&metrics, target) >= goal.1;
-            match leader_id(&metrics) {
-                Some(id) if id == target => return Outcome::Done(target),
-                Some(id) if id != running.id && name.is_empty() => return Outcome::Done(id),
-                // A third node won the election, so the caller must retry there.
-                Some(id) if id != running.id => return Outcome::NoLeader("leadership went to another node".into()),
-                Some(_) if is_ready && last_try.is_none_or(|at| at.elapsed() >= again) => {
-                    last_try = Some(Instant::now());
-                    if self.hand_to(running, target).await.is_err() {
-                        return Outcome::Unknown("this node is stopping".into());
-                    }
-                }
-                _ => {}
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Outcome::Unknown("leadership has not moved yet".into())
     }
 
     async fn add_here(&self, running: &Running, add: Add) -> Outcome {

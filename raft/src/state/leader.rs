@@ -1,12 +1,13 @@
 //! Finds the current leader, chooses its successor and transfers leadership.
 
+use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
 use openraft::async_runtime::WatchReceiver;
 
 use super::inner::Inner;
 use super::running::Running;
-use crate::metrics::{leader_id, matched_index};
+use crate::metrics::{last_contact, leader_id, matched_index};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Leader {
@@ -37,11 +38,12 @@ impl Running {
     }
 
     /// Returns the best next leader: the most up-to-date voter, preferring those with a correct
-    /// clock.
+    /// clock. In an idle cluster even a dead voter is up to date, so the latest answer wins a tie.
     pub fn successor(&self) -> Option<u64> {
         let metrics = self.metrics();
         let voters = metrics.membership_config.membership().voter_ids().filter(|id| *id != self.id);
-        voters.max_by_key(|id| (self.clocks.is_correct(*id), matched_index(&metrics, *id)))
+        let recency = |id| last_contact(&metrics, id).map(Reverse);
+        voters.max_by_key(|id| (self.clocks.is_correct(*id), matched_index(&metrics, *id), recency(*id)))
     }
 }
 

@@ -104,22 +104,6 @@ async fn a_late_founder_does_not_disturb_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transfer_to_a_lagging_node_causes_no_election() {
-    let mut nodes = Nodes::formed(3, |options| options.election_ms = (1000, 2000)).await;
-    let leader = nodes.leader().await;
-    let (term, target) = (nodes.cluster(leader).status().term, (leader + 1) % 3);
-    let name = nodes.nodes[target].name.clone();
-    nodes.nodes[target].kill().await;
-    let last = nodes.write(leader, "a=1").await;
-    nodes.until("the status shows the write", |n| n.cluster(leader).status().last_log >= Some(last)).await;
-    let deadline = Instant::now() + Duration::from_secs(3);
-    nodes.cluster(leader).transfer_leader(Some(&name), deadline).await.unwrap_err();
-    assert_eq!(nodes.cluster(leader).status().term, term);
-    nodes.nodes[target].start().await;
-    nodes.cluster(leader).transfer_leader(Some(&name), soon()).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_repeatable_writes_are_retried_after_the_leader_dies() {
     let mut nodes = Nodes::formed(3, |_| {}).await;
     nodes.write(0, "a=1").await;

@@ -10,6 +10,7 @@ mod slow_disks;
 mod support;
 mod syncs;
 mod throughput;
+mod transfers;
 
 /// Held by the tests that keep the cores busy and measure batches, whose size depends on timing.
 static CORES: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

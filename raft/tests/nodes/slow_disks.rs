@@ -188,6 +188,27 @@ async fn a_removal_that_waits_for_a_voter_continues_on_the_next_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_to_a_lagging_node_causes_no_election() {
+    let disk = SlowFiles::default();
+    let mut nodes = Nodes::new(3, |options| options.election_ms = (1000, 2000));
+    nodes.nodes[2].options.files = Arc::new(disk.clone());
+    nodes.start_all().await;
+    nodes.agree_on_leader().await;
+    nodes.cluster(0).transfer_leader(Some("n1"), soon()).await.unwrap();
+    nodes.write(2, "a=1").await;
+    disk.0.store(u64::MAX, Ordering::Relaxed);
+    let last = nodes.write(0, "b=1").await;
+    nodes.until("the status shows the write", |n| n.cluster(0).status().last_log >= Some(last)).await;
+    let term = nodes.cluster(0).status().term;
+    let transfer = nodes.cluster(0).transfer_leader(Some("n3"), Instant::now() + Duration::from_secs(4)).await;
+    disk.0.store(0, Ordering::Relaxed);
+    assert_eq!(nodes.cluster(0).status().term, term);
+    let error = transfer.unwrap_err().to_string();
+    assert!(error.contains("n3 is behind"), "{error}");
+    nodes.cluster(0).transfer_leader(Some("n3"), soon()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_waits_for_the_first_commit_of_a_new_leader() {
     let (nodes, disks) = with_slow_files(1).await;
     let first = nodes.leader().await;
