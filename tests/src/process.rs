@@ -345,9 +345,12 @@ pub struct ProcessCluster {
 }
 
 impl ProcessCluster {
-    /// Starts three nodes with the default options and waits until they are ready.
+    /// Starts three nodes with the default options and waits until they are ready. The last one
+    /// leads, so that requests to the first one also test forwarding.
     pub fn three() -> Self {
-        Self::start(ClusterOptions::default())
+        let cluster = Self::start(ClusterOptions::default());
+        cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", "node3"]);
+        cluster
     }
 
     /// Starts a cluster and waits until every node answers.
