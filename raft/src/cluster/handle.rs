@@ -274,10 +274,7 @@ impl Cluster {
             && status.leader.is_some()
             && status.members.iter().filter(|member| member.voter).count() > 1
         {
-            let deadline = Instant::now() + HANDOVER_TIMEOUT;
-            if let Err(error) = self.inner.transfer_leader("", deadline).await {
-                tracing::info!(%error, "leadership was not handed over");
-            }
+            self.inner.hand_over(Instant::now() + HANDOVER_TIMEOUT).await;
         }
     }
 

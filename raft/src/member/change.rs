@@ -43,6 +43,16 @@ impl Inner {
         self.ask_leader(Change::TransferTo(to.to_owned()), deadline).await.map(|_| ())
     }
 
+    /// Transfers this node's own leadership. The request is not forwarded, because another leader
+    /// could answer it by handing over to this node.
+    pub async fn hand_over(&self, deadline: Instant) {
+        let Some(running) = self.running() else { return };
+        let outcome = self.change_here(&running, Some(Change::TransferTo(String::new())), deadline).await;
+        if let Outcome::Refused(why) | Outcome::Unknown(why) = outcome {
+            tracing::info!(error = %why, "leadership was not handed over");
+        }
+    }
+
     pub async fn add_member(
         &self,
         name: &str,
