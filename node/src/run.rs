@@ -302,13 +302,12 @@ fn spawn_background_tasks(
     machine: Arc<DirectoryMachine>,
     stopped: &watch::Receiver<bool>,
 ) -> Vec<JoinHandle<()>> {
-    let AdminParts {
-        config, cluster, directory, reads, writes, passwords, network, certificates, clock, activity, ..
-    } = parts;
+    let AdminParts { config, cluster, directory, writes, passwords, network, certificates, clock, activity, .. } =
+        parts;
     let (cluster, directory, stopped) = (|| cluster.clone(), || directory.clone(), || stopped.clone());
     vec![
         tokio::spawn(activity::follow_settings(activity, directory(), stopped())),
-        tokio::spawn(consistency::run(network, cluster(), directory(), reads, stopped())),
+        tokio::spawn(consistency::run(network, cluster(), directory(), stopped())),
         tokio::spawn(repair::run(machine, cluster(), directory(), stopped())),
         tokio::spawn(repair::scrub(directory(), stopped())),
         tokio::spawn(tls::watch(certificates, stopped())),

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bindery_proto::admin::FetchSnapshotRequest;
+use bindery_proto::admin::peer_client::PeerClient;
 use bindery_store::{OsFiles, Store, StoreOptions, TreeId};
 use bindery_tests::client::{Client, Search, search};
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
@@ -104,6 +106,27 @@ fn a_diverged_leader_hands_over_for_its_repair() {
     let told = cluster.nodes[0].admin_ok(&["verify", "--repair"]);
     assert_eq!(told.matches("same").count(), 3, "{told}");
     assert_ne!(cluster.leader(), 2);
+}
+
+/// The leader answers all writes from its own data. A copy would give the wrong data a majority.
+#[test]
+fn a_diverged_node_neither_leads_nor_copies_its_data() {
+    let cluster = diverged_cluster();
+    cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", "node3"]);
+    assert_eq!(cluster.nodes[0].admin(&["verify"]).status.code(), Some(1));
+    let until = Instant::now() + Duration::from_secs(20);
+    while cluster.leader() == 2 {
+        assert!(Instant::now() < until, "the diverged node still leads");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    let fetch = async |node: &Node| {
+        let mut peer = PeerClient::connect(format!("http://{}", node.grpc)).await.expect("a connection");
+        peer.fetch_snapshot(FetchSnapshotRequest::default()).await.err()
+    };
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    assert!(runtime.block_on(fetch(&cluster.nodes[1])).is_none());
+    let refusal = runtime.block_on(fetch(&cluster.nodes[2])).expect("a refusal");
+    assert!(refusal.message().contains("differs"), "{refusal}");
 }
 
 /// A restore would lose every write since the backup, although two nodes hold the right data.

@@ -1,8 +1,9 @@
 //! Detects whether this replica has diverged from the others.
 //!
 //! All nodes record the digests of their trees at the same log indexes, and compare each new set
-//! with their peers. A replica that differs from the majority refuses confirmed reads and reports
-//! this in its status. `bindery verify --repair` rebuilds it from a node of the majority.
+//! with their peers. A replica that differs from the majority refuses confirmed reads, gives up
+//! leadership and copies its data to no other node. `bindery verify --repair` rebuilds it from a
+//! node of the majority.
 
 use std::time::Duration;
 
@@ -15,7 +16,6 @@ use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::read::Reads;
 use crate::tls::NodeNetwork;
 
 /// How often the node checks for new digests.
@@ -120,22 +120,16 @@ fn from_reply(reply: &DigestsReply) -> Result<Vec<TreeDigest>, String> {
 }
 
 /// Compares each new set of digests with the other members, until the node stops.
-pub async fn run(
-    network: NodeNetwork,
-    cluster: Cluster,
-    directory: Directory,
-    reads: Reads,
-    mut stop: watch::Receiver<bool>,
-) {
+pub async fn run(network: NodeNetwork, cluster: Cluster, directory: Directory, mut stop: watch::Receiver<bool>) {
     let mut compared = None;
     loop {
         let newest = directory.view().recorded_digests().ok().and_then(|mut noted| noted.pop());
         let pause = match newest {
-            Some(own) if compared != Some(own.index) => {
+            // A repair replaces the digests, but not their index.
+            Some(own) if compared.as_ref() != Some(&own) => {
                 let replicas =
                     ask_all(&network, &cluster, &directory, own.index, Instant::now() + DIGEST_TIMEOUT).await;
                 if let Some(right) = majority(&replicas) {
-                    compared = Some(own.index);
                     let differs = right != own.trees;
                     if differs {
                         let trees = differing(right, &own.trees);
@@ -145,7 +139,8 @@ pub async fn run(
                             "this replica's data differs from the majority; run \"bindery verify --repair\""
                         );
                     }
-                    reads.set_differs(differs);
+                    cluster.set_diverged(differs);
+                    compared = Some(own);
                     POLL_INTERVAL
                 } else {
                     RETRY_DELAY

@@ -1,7 +1,7 @@
 //! Implements the read levels, which determine how recent a view must be to answer a request.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bindery_directory::{Directory, ReadLevel, ReadView};
 use bindery_raft::{BarrierError, ClockStatus, Cluster, ProposeError};
@@ -35,8 +35,6 @@ struct State {
     cut_off: Mutex<Option<Instant>>,
     /// The number of `prefer` reads served without a barrier.
     fallbacks: AtomicU64,
-    /// This replica has diverged from the majority, so it must not serve confirmed reads.
-    differs: AtomicBool,
 }
 
 impl Reads {
@@ -100,7 +98,7 @@ impl Reads {
         }
         let confirmed = level != ReadLevel::Local;
         let view = if confirmed {
-            self.cluster.try_read(|| self.indexed_view()).filter(|_| !self.differs())?
+            self.cluster.try_read(|| self.indexed_view()).filter(|_| !self.cluster.has_diverged())?
         } else {
             self.cluster.staleness().is_none().then(|| self.directory.view())?
         };
@@ -154,7 +152,7 @@ impl Reads {
             ReadLevel::Prefer => self.quorum_lost_at().is_none(),
             ReadLevel::Local => false,
         };
-        if confirms && self.differs() {
+        if confirms && self.cluster.has_diverged() {
             return Some("this node's data differs from the majority: reads are refused".to_owned());
         }
         let refuses = match settings.read_level {
@@ -217,20 +215,10 @@ impl Reads {
     /// node. Unconfirmed reads skip this check, because without a quorum the local state is the
     /// best available.
     fn require_agreement(&self) -> Result<(), BarrierError> {
-        if !self.differs() {
+        if !self.cluster.has_diverged() {
             return Ok(());
         }
         Err(BarrierError::NoQuorum { why: "this node's data differs from the majority's; use another node".into() })
-    }
-
-    /// Records whether this replica has diverged from the majority.
-    pub fn set_differs(&self, differs: bool) {
-        self.state.differs.store(differs, Ordering::Release);
-    }
-
-    /// Returns whether this replica has diverged from the majority.
-    pub fn differs(&self) -> bool {
-        self.state.differs.load(Ordering::Acquire)
     }
 
     /// Clears `cut_off` as soon as the quorum is back. Until then, any read may miss writes that

@@ -1,6 +1,7 @@
 //! [`Cluster`], the public API of a running node.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bindery_proto::raft::meeting_server::MeetingServer;
 use bindery_proto::raft::peer_server::PeerServer as PeerServiceServer;
@@ -144,6 +145,18 @@ impl Cluster {
     /// Returns whether this node is fetching missing data. See [`Machine::is_incomplete`].
     pub fn is_incomplete(&self) -> bool {
         self.inner.machine.is_incomplete()
+    }
+
+    /// Records whether this node's state differs from the majority's. Such a node gives up
+    /// leadership, because the leader's state decides all replies. It also sends no snapshot,
+    /// which could give the wrong state a majority.
+    pub fn set_diverged(&self, diverged: bool) {
+        self.inner.diverged.store(diverged, Ordering::Release);
+    }
+
+    /// See [`Cluster::set_diverged`].
+    pub fn has_diverged(&self) -> bool {
+        self.inner.diverged.load(Ordering::Acquire)
     }
 
     /// See [`Machine::has_removed`].

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ pub(crate) struct Dialer {
     pub me: u64,
     pub blocking: BlockingCalls,
     pub freshness: Arc<Freshness>,
+    /// See [`crate::Cluster::set_diverged`].
+    pub diverged: Arc<AtomicBool>,
     /// This node's latest candidacy, and when it first asked for a vote.
     pub candidacy: Arc<Mutex<Option<(Vote, Instant)>>>,
 }
@@ -276,6 +279,9 @@ impl NetSnapshot<TC> for Connection {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TC>, StreamingError<TC>> {
+        if self.dialer.diverged.load(Ordering::Acquire) {
+            return Err(unreachable_peer(&Status::aborted("this node's data differs from the majority's")).into());
+        }
         let (client, address) = self.client(self.purpose)?;
         let send = snapshot_send::send(client, self.envelope, &self.dialer.blocking, vote, snapshot);
         tokio::select! {

@@ -1,5 +1,6 @@
 //! State shared by all clones of a [`crate::Cluster`].
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use bindery_proto::raft::peer_client::PeerClient;
@@ -42,6 +43,8 @@ pub(crate) struct Inner {
     pub phase: watch::Sender<Phase>,
     /// That of [`Running`], which reads can reach here without a lock.
     pub tenure: OnceLock<Arc<Tenure>>,
+    /// See [`crate::Cluster::set_diverged`].
+    pub diverged: Arc<AtomicBool>,
     pub proposals: Admission,
     pub tasks: Mutex<Vec<AbortHandle>>,
 }

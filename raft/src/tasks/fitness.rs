@@ -1,5 +1,5 @@
 //! Keeps an unfit node from leading. A node is unfit if its clock is off, its state machine is
-//! incomplete, or its disk slows down the cluster.
+//! incomplete or has diverged, or its disk slows down the cluster.
 //!
 //! A failed disk aborts the process. A slow disk is detected by comparison: most other voters have
 //! long had entries that are still not durable here. If all disks are slow, the leader stays,
@@ -58,8 +58,6 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let (Some(inner), Some(running)) = (weak_inner.upgrade(), weak_running.upgrade()) else { return };
-            let off = running.clocks.status().is_some_and(|status| status.is_off());
-            let incomplete = inner.machine.is_incomplete();
             running.raft.runtime_config().elect(inner.may_campaign(&running));
             let (leads, end, most) = {
                 let metrics = running.raft.metrics();
@@ -71,16 +69,12 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
                 continue;
             }
             let late = disk.poll(end, running.log.durable_index(), most);
-            if !(off || incomplete || late) || tried.is_some_and(|at| at.elapsed() < RETRY_INTERVAL) {
+            let Some(why) = inner.reason_to_hand_over(&running, late) else { continue };
+            if tried.is_some_and(|at| at.elapsed() < RETRY_INTERVAL) {
                 continue;
             }
             tried = Some(Instant::now());
             let Some(target) = running.successor() else { continue };
-            let why = match (off, incomplete) {
-                (true, _) => "this node's clock is off",
-                (_, true) => "this node lacks a part of the directory",
-                _ => "this node's disk is much slower than the others'",
-            };
             tracing::warn!(why, "handing leadership over");
             if inner.hand_to(&running, target).await.is_err() {
                 return;
@@ -90,6 +84,18 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
 }
 
 impl Inner {
+    fn reason_to_hand_over(&self, running: &Running, is_disk_late: bool) -> Option<&'static str> {
+        if running.clocks.status().is_some_and(|status| status.is_off()) {
+            Some("this node's clock is off")
+        } else if self.machine.is_incomplete() {
+            Some("this node lacks a part of the directory")
+        } else if self.diverged.load(Ordering::Acquire) {
+            Some("this node's data differs from the majority's")
+        } else {
+            is_disk_late.then_some("this node's disk is much slower than the others'")
+        }
+    }
+
     /// Returns whether this node may start an election.
     pub(super) fn may_campaign(&self, running: &Running) -> bool {
         // An unfit node can usually rely on a fit one being elected.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::{Nodes, barrier, soon};
-use bindery_raft::{LogKind, ProposeError, Role, StartError};
+use bindery_raft::{LogKind, Options, ProposeError, Role, StartError};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -90,14 +90,13 @@ async fn a_node_that_is_incomplete_does_not_lead() {
     nodes.write(first, "c=1").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wiped_node_rejoins_under_a_new_id_through_a_snapshot() {
-    let mut nodes = Nodes::formed(3, |o| {
-        o.segment_bytes = 4 << 10;
-        o.retain_log_bytes = 0;
-        o.checkpoint_interval = Duration::from_millis(300);
-    })
-    .await;
+fn purge_early(options: &mut Options) {
+    options.segment_bytes = 4 << 10;
+    options.retain_log_bytes = 0;
+    options.checkpoint_interval = Duration::from_millis(300);
+}
+
+async fn write_until_purged(nodes: &Nodes) {
     for i in 0..200 {
         nodes.write(0, &format!("key{i}={}", "x".repeat(100))).await;
     }
@@ -109,6 +108,29 @@ async fn a_wiped_node_rejoins_under_a_new_id_through_a_snapshot() {
         nodes.write(0, &format!("key0={}", "x".repeat(100))).await;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_diverged_leader_sends_no_snapshot() {
+    let mut nodes = Nodes::new(2, |options| options.expect = 1);
+    purge_early(&mut nodes.nodes[0].options);
+    nodes.nodes[0].options.peers.truncate(1);
+    nodes.nodes[0].start().await;
+    write_until_purged(&nodes).await;
+    nodes.cluster(0).set_diverged(true);
+    nodes.nodes[1].start().await;
+    nodes.cluster(0).add_member("n2", &nodes.nodes[1].address.to_string(), false, soon()).await.unwrap();
+    nodes.until("it is admitted", |n| n.cluster(1).status().node_id.is_some()).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(nodes.nodes[1].machine.installs(), 0);
+    nodes.cluster(0).set_diverged(false);
+    nodes.until("it has a snapshot", |n| n.nodes[1].machine.installs() > 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wiped_node_rejoins_under_a_new_id_through_a_snapshot() {
+    let mut nodes = Nodes::formed(3, purge_early).await;
+    write_until_purged(&nodes).await;
     let leader = nodes.leader().await;
     let victim = (leader + 1) % 3;
     let old_id = nodes.cluster(victim).status().node_id.unwrap();

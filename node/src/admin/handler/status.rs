@@ -65,7 +65,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     if cluster.disk_hangs {
         status.trouble = DISK_HANGS.to_owned();
     }
-    if parts.reads.differs() {
+    if parts.cluster.has_diverged() {
         status.trouble = DIVERGED.to_owned();
     }
     if let Some(report) = repair::report(&parts.cluster, &parts.directory) {

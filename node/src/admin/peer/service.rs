@@ -128,6 +128,9 @@ impl peer_server::Peer for PeerService {
         if let Some(damage) = directory.damage() {
             return Err(Status::failed_precondition(damage.to_string()));
         }
+        if self.shared.parts.cluster.has_diverged() {
+            return Err(Status::failed_precondition("this node's data differs from the majority's"));
+        }
         if directory.view().applied_index() < contains {
             return Err(Status::failed_precondition("this node has not applied the requested log index yet"));
         }
