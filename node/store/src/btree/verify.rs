@@ -8,7 +8,7 @@ use super::value;
 use crate::error::StoreError;
 use crate::layout::{FIXED_BLOCKS, PagePtr, REGION_BLOCKS};
 use crate::page;
-use crate::page::node::{self, ValueKind, decode_reference, reference_hash};
+use crate::page::node::{self, Node, ValueKind, decode_reference, reference_hash};
 use crate::shared::Shared;
 use crate::version::{TreeRoot, Version};
 
@@ -132,6 +132,10 @@ pub fn verify(shared: &Shared, pace: &mut dyn FnMut(usize) -> bool) -> Result<Ve
     Ok(walk.report)
 }
 
+fn key_at(node: Node<'_>, index: usize) -> Vec<u8> {
+    [node.prefix(), node.suffix(index)].concat()
+}
+
 impl Walk<'_> {
     fn version(&mut self, version: &Version) -> Result<(), StoreError> {
         for root in &version.roots {
@@ -192,45 +196,51 @@ impl Walk<'_> {
         if page::tree(&bytes) != expected.tree {
             return Err(corrupt("page of another tree"));
         }
-        let count = node.count();
-        let mut keys: Vec<Vec<u8>> = Vec::with_capacity(count);
-        for index in 0..count {
-            let mut key = Vec::new();
-            node.append_key(index, &mut key);
-            let bounded = index > 0 || node.is_leaf();
-            if bounded
-                && (expected.low.is_some_and(|low| &key[..] < low) || expected.high.is_some_and(|h| &key[..] >= h))
-            {
-                return Err(corrupt("key outside the range of its node"));
-            }
-            keys.push(key);
+        // The keys are in order, so the outer ones decide. The first key of an inner node is unused.
+        let (count, first) = (node.count(), usize::from(!node.is_leaf()));
+        if first < count
+            && (expected.low.is_some_and(|low| key_at(node, first).as_slice() < low)
+                || expected.high.is_some_and(|high| key_at(node, count - 1).as_slice() >= high))
+        {
+            return Err(corrupt("key outside the range of its node"));
         }
+        match node.is_leaf() {
+            true if count == 0 => Err(corrupt("empty leaf")),
+            true => self.records(node, pointer),
+            false => self.children(node, expected),
+        }
+    }
+
+    fn children(&mut self, node: Node<'_>, expected: &Expected<'_>) -> Result<Sums, StoreError> {
+        let keys: Vec<Vec<u8>> = (0..node.count()).map(|index| key_at(node, index)).collect();
         let mut sums = Sums::default();
-        for index in 0..count {
-            if !node.is_leaf() {
-                let within = Expected {
-                    low: if index > 0 { Some(&keys[index]) } else { expected.low },
-                    high: if index + 1 < count { Some(&keys[index + 1]) } else { expected.high },
-                    level: node.level().checked_sub(1),
-                    tree: expected.tree,
-                    depth: expected.depth - 1,
-                };
-                let child = self.node(node.child(index)?, &within)?;
-                sums.records += child.records;
-                sums.outside += child.outside;
-                sums.digest = sums.digest.wrapping_add(child.digest);
-                continue;
-            }
-            let value = node.value(index);
-            sums.records += 1;
-            sums.digest = sums.digest.wrapping_add(digest::of_record(&keys[index], value));
+        for index in 0..keys.len() {
+            let within = Expected {
+                low: if index > 0 { Some(&keys[index]) } else { expected.low },
+                high: keys.get(index + 1).map(Vec::as_slice).or(expected.high),
+                level: node.level().checked_sub(1),
+                tree: expected.tree,
+                depth: expected.depth - 1,
+            };
+            let child = self.node(node.child(index)?, &within)?;
+            sums.records += child.records;
+            sums.outside += child.outside;
+            sums.digest = sums.digest.wrapping_add(child.digest);
+        }
+        Ok(sums)
+    }
+
+    fn records(&mut self, leaf: Node<'_>, at: PagePtr) -> Result<Sums, StoreError> {
+        let (mut sums, mut key) = (Sums { records: leaf.count() as u64, ..Sums::default() }, Vec::new());
+        for index in 0..leaf.count() {
+            key.clear();
+            leaf.append_key(index, &mut key);
+            let value = leaf.value(index);
+            sums.digest = sums.digest.wrapping_add(digest::of_record(&key, value));
             if value.kind != ValueKind::Inline {
                 sums.outside += 1;
-                self.outside(value.kind, value.bytes, pointer)?;
+                self.outside(value.kind, value.bytes, at)?;
             }
-        }
-        if node.is_leaf() && count == 0 {
-            return Err(corrupt("empty leaf"));
         }
         Ok(sums)
     }
@@ -250,5 +260,52 @@ impl Walk<'_> {
             return Err(StoreError::Corrupt { block: pointer.block, what: "hash of a value" });
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::layout::BLOCK_BYTES;
+    use crate::page::PageKind;
+    use crate::page::node::CellValue;
+    use crate::{OsFiles, Store, StoreOptions, TreeId};
+
+    /// Returns the leaf that holds `key` in a store's file.
+    fn leaf_with(file: &mut [u8], key: u8) -> &mut [u8] {
+        let pages = (FIXED_BLOCKS as usize * BLOCK_BYTES..file.len()).step_by(BLOCK_BYTES);
+        // Byte 13 of a header is the page's order.
+        let mut leaves = pages
+            .filter(|at| page::kind(&file[*at..]) == Some(PageKind::Leaf))
+            .map(|at| at..at + (BLOCK_BYTES << file[at + 13]));
+        let place = leaves.find(|place| Node::new(&file[place.clone()]).search(&[key]).is_ok()).unwrap();
+        &mut file[place]
+    }
+
+    #[test]
+    fn a_key_beyond_either_end_of_its_leaf_is_found() {
+        for stray in [0, u8::MAX] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("store");
+            let open = || Store::open(Arc::new(OsFiles), &path, StoreOptions::default()).unwrap();
+            let store = open();
+            let mut txn = store.begin();
+            (0..=u8::MAX).for_each(|key| txn.put(TreeId(1), &[key], &[0; 500]).unwrap());
+            txn.commit(b"").unwrap();
+            store.checkpoint().unwrap();
+            drop(store);
+
+            let mut file = std::fs::read(&path).unwrap();
+            let leaf = leaf_with(&mut file, 128);
+            let index = if stray == 0 { 0 } else { Node::new(leaf).count() - 1 };
+            node::remove(leaf, index);
+            assert!(node::insert(leaf, index, &[stray], CellValue { kind: ValueKind::Inline, bytes: &[] }));
+            page::seal(leaf);
+            std::fs::write(&path, file).unwrap();
+            let error = open().verify().unwrap_err();
+            assert!(matches!(error, StoreError::Corrupt { what: "key outside the range of its node", .. }), "{error}");
+        }
     }
 }
