@@ -41,7 +41,7 @@ impl Schema {
     /// and duplicates. Any entry may have operational attributes, so the caller must control who
     /// writes them.
     pub fn check_entry<V: AsRef<[u8]>>(&self, entry: &Entry<V>) -> Result<Checked, SchemaViolation> {
-        let structural = self.check_structure(entry)?;
+        let structural = self.check_structure(entry, &[])?;
         self.check_all_values(entry, None)?;
         Ok(Checked { structural })
     }
@@ -83,9 +83,15 @@ impl Schema {
 
     /// Checks the object classes and the attributes that they require and allow. Returns the
     /// structural class. This must run after every change, while unchanged values need no recheck.
-    pub fn check_structure<V: AsRef<[u8]>>(&self, entry: &Entry<V>) -> Result<ObjectClassId, SchemaViolation> {
+    ///
+    /// `undecoded` lists the types that the entry has in addition to those in `entry`.
+    pub fn check_structure<V: AsRef<[u8]>>(
+        &self,
+        entry: &Entry<V>,
+        undecoded: &[AttrId],
+    ) -> Result<ObjectClassId, SchemaViolation> {
         let given = self.given_classes(entry)?;
-        let mut all: Vec<ObjectClassId> = Vec::with_capacity(given.len() * 2);
+        let mut all: Vec<ObjectClassId> = Vec::with_capacity(given.iter().map(|own| 1 + own.ancestors.len()).sum());
         for class in &given {
             all.push(class.id);
             all.extend_from_slice(&class.ancestors);
@@ -98,7 +104,8 @@ impl Schema {
                 return Err(SchemaViolation::AbstractClassAlone(class.name().to_owned()));
             }
         }
-        self.check_attributes(entry, &all)?;
+        let decoded = entry.attributes.iter().map(|attribute| attribute.description.id);
+        self.check_attributes(decoded.chain(undecoded.iter().copied()), &all)?;
         Ok(structural)
     }
 
@@ -136,9 +143,13 @@ impl Schema {
         }
     }
 
-    fn check_attributes<V>(&self, entry: &Entry<V>, classes: &[ObjectClassId]) -> Result<(), SchemaViolation> {
+    fn check_attributes(
+        &self,
+        ids: impl Iterator<Item = AttrId> + Clone,
+        classes: &[ObjectClassId],
+    ) -> Result<(), SchemaViolation> {
         let mut present = AttributeSet::new(self);
-        entry.attributes.iter().for_each(|attribute| present.insert(attribute.description.id));
+        ids.clone().for_each(|id| present.insert(id));
         let mut allowed = AttributeSet::new(self);
         let mut extensible = false;
         for class in classes.iter().filter_map(|id| self.object_class_by_id(*id)) {
@@ -153,7 +164,7 @@ impl Schema {
             class.must.iter().chain(&class.may).for_each(|id| allowed.insert(*id));
             extensible |= class.oid == EXTENSIBLE_OBJECT_OID;
         }
-        let not_allowed = entry.attributes.iter().map(|attribute| attribute.description.id).filter(|id| {
+        let not_allowed = ids.filter(|id| {
             let operational =
                 || self.attribute_by_id(*id).is_some_and(|attribute| extensible || attribute.is_operational());
             !allowed.has(*id) && !operational()

@@ -113,7 +113,7 @@ impl<'a, V: AsRef<[u8]> + From<&'a [u8]> + From<Vec<u8>> + Clone> Value<'a> for 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attribute<V = Vec<u8>> {
     pub description: AttributeDescription,
-    /// In an entry, empty only if `StoredEntry::to_entry_partly` has left the values undecoded.
+    /// In an entry, empty only for a placeholder of `StoredEntry::to_entry_partly`.
     pub values: Vec<V>,
 }
 

@@ -281,7 +281,7 @@ impl Batch {
 }
 
 fn is_indexed(index: &Index, description: &AttributeDescription, schema: &Schema) -> bool {
-    keys::concerns(index, &[description.id], schema)
+    keys::concerns(index, description.id, schema)
 }
 
 fn only_indexed(entry: &Entry, index: &Index, schema: &Schema) -> Entry {

@@ -1,8 +1,9 @@
 //! Decides which values of an entry a modify decodes.
 //!
-//! Most modifies change one attribute of dozens. The others stay in their stored form, and appear
-//! without values in both the old and the new entry, so every comparison finds them unchanged. A
-//! check that reads the values of an unchanged attribute must therefore list it here.
+//! Most modifies change one attribute of dozens. The others stay in their stored form, and both the
+//! old and the new entry have only placeholders for them, so every comparison finds them unchanged.
+//! A check that reads an unchanged attribute must therefore list it here. One that only needs to
+//! know the types can ask `Loaded::undecoded`.
 
 use super::batch::Batch;
 use super::context::Context;
@@ -32,12 +33,8 @@ pub(super) fn load(
     }
     needed.extend(batch.operational.always_changed());
     // An index keeps a key as long as any subtype has a value with it.
-    let changed = needed.len();
-    for (index, _) in keys::maintained(&config.indexes) {
-        let family = schema.subtypes(index.attribute);
-        if family.len() > 1 && keys::concerns(index, &needed[..changed], schema) {
-            needed.extend_from_slice(family);
-        }
+    for (index, _) in keys::concerned(&config.indexes, &needed, schema) {
+        needed.extend_from_slice(schema.subtypes(index.attribute));
     }
     needed.extend(batch.operational.always_read().chain(schema.object_class_attribute()));
     let naming = name.dn.rdn().into_iter().flat_map(|rdn| rdn.avas());

@@ -131,7 +131,8 @@ impl Batch {
         }
         let is_group = || {
             let in_line = before.attributes.iter().chain(&after.attributes).map(|own| own.description.id);
-            let mut all = in_line.chain(old.iter().flat_map(|old| &old.large).map(|(description, _)| description.id));
+            let large = old.iter().flat_map(|old| &old.large).map(|(description, _)| description.id);
+            let mut all = in_line.chain(large).chain(old.iter().flat_map(|old| old.undecoded.ids()).copied());
             config.groups.as_ref().is_some_and(|rules| all.any(|id| rules.lists_members(id)))
         };
         let (uuid, csn) = self.operational.uuid_and_csn(new.unwrap_or(before));

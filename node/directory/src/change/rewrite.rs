@@ -109,9 +109,14 @@ pub(crate) fn stored_leaf_rdn(rdn: &str) -> Result<Option<Rdn>, OpError> {
 
 /// Checks `new` against the schema and returns its structural class. Skips the values of unchanged
 /// attributes, because a schema change never invalidates stored values.
-fn check_against(batch: &Batch, old: &Entry, new: &Entry) -> Result<ObjectClassId, SchemaViolation> {
+fn check_against(
+    batch: &Batch,
+    old: &Entry,
+    new: &Entry,
+    undecoded: &[AttrId],
+) -> Result<ObjectClassId, SchemaViolation> {
     let schema = &*batch.config.schema;
-    let structural = schema.check_structure(new)?;
+    let structural = schema.check_structure(new, undecoded)?;
     for (at, attribute) in new.attributes.iter().enumerate() {
         // Most attributes keep their position.
         let covers = |other: &Attribute| {
@@ -160,14 +165,14 @@ fn structural_class(
     entry: &Entry,
     changes: &[LargeChange],
 ) -> Result<ObjectClassId, Stop> {
-    let schema = &*batch.config.schema;
+    let (schema, undecoded) = (&*batch.config.schema, loaded.undecoded.ids());
     let structural = if loaded.large.is_empty() {
-        check_against(batch, &loaded.entry, entry)
+        check_against(batch, &loaded.entry, entry, undecoded)
     } else if batch.state.feature_level >= PROTOCOL_LEVEL {
         // Both entries get the same stand-in, so its value is not checked.
         let stand_in = |_: &AttributeDescription| Ok(vec![Vec::new()]);
         let old = modify_large::represented(&loaded.entry, &loaded.large, &[], stand_in)?;
-        check_against(batch, &old, &modify_large::represented(entry, &loaded.large, changes, stand_in)?)
+        check_against(batch, &old, &modify_large::represented(entry, &loaded.large, changes, stand_in)?, undecoded)
     } else {
         let first = |own: &AttributeDescription| out_of_line::read(&batch.txn, &out_of_line::prefix(id, own), 1);
         let whole = modify_large::represented(entry, &loaded.large, changes, first)?;

@@ -9,6 +9,7 @@ use crate::tree::backlog::head_of;
 use bindery_model::entry::Entry;
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::{AttrId, AttributeType, Schema};
+use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most keys are shorter, so buffers of this size rarely have to grow.
@@ -110,19 +111,35 @@ fn indexed_values<'a, V: AsRef<[u8]>>(
     entry: &'a Entry<V>,
     schema: &Schema,
 ) -> impl Iterator<Item = &'a [u8]> {
-    let indexed = entry.attributes.iter().filter(|own| concerns(index, &[own.description.id], schema));
+    let indexed = entry.attributes.iter().filter(|own| concerns(index, own.description.id, schema));
     indexed.flat_map(|own| &own.values).map(AsRef::as_ref)
 }
 
-/// Returns whether a change to `attributes` can affect `index`.
-pub fn concerns(index: &Index, attributes: &[AttrId], schema: &Schema) -> bool {
-    let subtypes = schema.subtypes(index.attribute);
-    attributes.iter().any(|id| *id == index.attribute || subtypes.contains(id))
+/// Returns whether a change to `attribute` can affect `index`.
+pub fn concerns(index: &Index, attribute: AttrId, schema: &Schema) -> bool {
+    attribute == index.attribute || schema.subtypes(index.attribute).contains(&attribute)
 }
 
 /// Returns each index that writes must update, with its types.
 pub fn maintained(indexes: &Indexes) -> impl Iterator<Item = (&Index, IndexTypes)> {
-    indexes.iter().map(|index| (index, index.maintained())).filter(|(_, types)| !types.is_empty())
+    indexes.iter().filter_map(with_maintained)
+}
+
+/// Works like [`maintained`], but only for the indexes that one of `attributes` [`concerns`].
+pub fn concerned<'a>(
+    indexes: &'a Indexes,
+    attributes: &[AttrId],
+    schema: &Schema,
+) -> impl Iterator<Item = (&'a Index, IndexTypes)> + use<'a> {
+    let types = attributes.iter().flat_map(|id| schema.supertypes(*id));
+    let mut found: SmallVec<[&Index; 8]> = types.filter_map(|id| indexes.find(id)).collect();
+    found.sort_unstable_by_key(|index| index.attribute);
+    found.dedup_by_key(|index| index.attribute);
+    found.into_iter().filter_map(with_maintained)
+}
+
+fn with_maintained(index: &Index) -> Option<(&Index, IndexTypes)> {
+    Some((index, index.maintained())).filter(|(_, types)| !types.is_empty())
 }
 
 /// Returns those of `types` for which `attribute` has a suitable matching rule.

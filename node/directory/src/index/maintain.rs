@@ -108,13 +108,10 @@ impl Deltas {
             (Some(entry), None) => return self.all(indexes, schema, id, entry, false),
             (None, None) => return,
         };
-        let changed = changed_attributes(old, new);
-        for (index, types) in keys::maintained(indexes) {
-            if keys::concerns(index, &changed, schema) {
-                match differing_values(index, types, schema, old, new) {
-                    Some([old, new]) => self.change_index(index, IndexTypes::EQUALITY, schema, id, &old, &new),
-                    None => self.change_index(index, types, schema, id, old, new),
-                }
+        for (index, types) in keys::concerned(indexes, &changed_attributes(old, new), schema) {
+            match differing_values(index, types, schema, old, new) {
+                Some([old, new]) => self.change_index(index, IndexTypes::EQUALITY, schema, id, &old, &new),
+                None => self.change_index(index, types, schema, id, old, new),
             }
         }
     }
@@ -311,7 +308,7 @@ fn differing_values<'a>(
     }
     // Subtypes and options could repeat a value.
     let [old, new] = [old, new].map(|entry| {
-        let mut indexed = entry.attributes.iter().filter(|own| keys::concerns(index, &[own.description.id], schema));
+        let mut indexed = entry.attributes.iter().filter(|own| keys::concerns(index, own.description.id, schema));
         indexed
             .next()
             .filter(|own| own.description.id == index.attribute && !own.values.is_empty() && indexed.next().is_none())

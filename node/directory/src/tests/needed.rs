@@ -68,6 +68,24 @@ fn undecoded_values_are_written_back_unchanged() {
     assert_eq!(Some(encoded.unwrap().bytes), view.store().get_vec(ID2ENTRY, &tables::id_key(id)).unwrap());
 }
 
+/// The class requires `member`, and the history says that the change affects a group.
+#[test]
+fn attributes_behind_a_placeholder_still_count() {
+    let (dn, step) = ("cn=g,dc=example,dc=com", (Replace, "description", &["a"][..]));
+    let [partly, wholly] = [&[][..], &PADDING].map(|padding| {
+        let mut node = three_people();
+        let classes = ["groupOfNames", "extensibleObject"];
+        node.add(dn, &[("objectClass", &classes), ("cn", &["g"]), ("o", &["a"]), ("member", &PEOPLE), ("l", &["a"])])
+            .unwrap();
+        let mut modify = |step| node.modify(dn, &[&[step], padding].concat());
+        modify(step).unwrap();
+        // The other class does not allow `l`.
+        assert_eq!(kind(modify((Delete, "objectClass", &classes[1..]))), OpErrorKind::ObjectClassViolation);
+        dump(&node.settled())
+    });
+    assert!(partly == wholly);
+}
+
 /// The values of an RDN stay inline however many they are. Encoding must see them to decide that.
 #[test]
 fn a_large_inline_attribute_is_always_decoded() {

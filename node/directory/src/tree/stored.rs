@@ -16,9 +16,9 @@ use std::collections::BTreeSet;
 pub(crate) struct Loaded {
     pub(crate) parent: u64,
     pub(crate) rdn: String,
-    /// All attributes except those in `large`.
+    /// All attributes except those in `undecoded` and `large`.
     pub(crate) entry: Entry,
-    /// The values of the attributes that [`load_partly`] has left empty in `entry`.
+    /// The attributes that [`load_partly`] has skipped. `entry` has only placeholders for them.
     pub(crate) undecoded: Undecoded,
     /// The out-of-line attributes whose values have not been read.
     pub(crate) large: Vec<Large>,
@@ -33,7 +33,7 @@ pub(crate) fn load(records: &impl Records, id: u64) -> Result<Loaded, DirectoryE
     load_with(records, id, Loaded::decode)
 }
 
-/// Works like [`load`], but may leave out the values of the types for which `is_read` is false.
+/// Works like [`load`], but may skip the types for which `is_read` is false.
 pub(crate) fn load_partly(
     records: &impl Records,
     id: u64,
@@ -43,7 +43,10 @@ pub(crate) fn load_partly(
     load_with(records, id, |stored| match stored.has_out_of_line() && !layout.separates_photos {
         // At low feature levels, a modify checks all values of such an entry.
         true => Loaded::decode(stored),
-        false => Loaded::new(stored, stored.to_entry_partly(|own| !is_read(own.id()) && out_of_line::is_small(own))),
+        false => {
+            let parts = stored.to_entry_partly(layout.schema, |own| !is_read(own.id()) && out_of_line::is_small(own));
+            Loaded::new(stored, parts)
+        }
     })
 }
 

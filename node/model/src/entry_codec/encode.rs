@@ -1,7 +1,7 @@
 //! Encodes an entry for storage.
 
 use super::ber::{element_bytes, put_value};
-use super::stored::{Rows, StoredAttribute, Undecoded};
+use super::stored::Undecoded;
 use super::varint::{counted_bytes, put_counted, put_varint, varint_bytes};
 use super::{CodecError, MAX_ENTRY_BYTES, OutOfLine, VERSION};
 use crate::entry::{Attribute, AttributeDescription, Entry};
@@ -10,8 +10,8 @@ use crate::schema::{AttributeGroup, Schema};
 /// The values of one attribute to write.
 enum RowValues<'a, V> {
     Inline(&'a [V]),
-    /// Inline, and already in their wire encoding.
-    Encoded(&'a [u8]),
+    /// The complete rows that a placeholder stands for.
+    Run(&'a [u8]),
     OutOfLine(OutOfLine),
 }
 
@@ -30,8 +30,7 @@ impl<'a, V: AsRef<[u8]>> Row<'a, V> {
         let options_bytes = description.options.iter().map(|option| 1 + option.len()).sum();
         let values_bytes = match values {
             RowValues::Inline(values) => values.iter().map(|value| element_bytes(value.as_ref().len())).sum(),
-            RowValues::Encoded(values) => values.len(),
-            RowValues::OutOfLine(_) => 0,
+            RowValues::Run(_) | RowValues::OutOfLine(_) => 0,
         };
         Self { place, description, values, options_bytes, values_bytes }
     }
@@ -44,13 +43,14 @@ impl<'a, V: AsRef<[u8]>> Row<'a, V> {
     fn bytes(&self) -> usize {
         let options = if self.options_bytes > 0 { counted_bytes(self.options_bytes) } else { 0 };
         let out_of_line = match self.values {
-            RowValues::Inline(_) | RowValues::Encoded(_) => 0,
+            RowValues::Run(rows) => return rows.len(),
+            RowValues::Inline(_) => 0,
             RowValues::OutOfLine(OutOfLine { count, bytes }) => varint_bytes(count) + varint_bytes(bytes),
         };
         varint_bytes(self.tag()) + options + counted_bytes(self.values_bytes) + out_of_line
     }
 
-    fn put(&self, out: &mut Vec<u8>) {
+    fn put_head(&self, out: &mut Vec<u8>) {
         put_varint(self.tag(), out);
         if self.options_bytes > 0 {
             put_varint(self.options_bytes as u64, out);
@@ -60,10 +60,17 @@ impl<'a, V: AsRef<[u8]>> Row<'a, V> {
             }
         }
         put_varint(self.values_bytes as u64, out);
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
         match self.values {
-            RowValues::Inline(values) => values.iter().for_each(|value| put_value(value.as_ref(), out)),
-            RowValues::Encoded(values) => out.extend_from_slice(values),
+            RowValues::Run(rows) => out.extend_from_slice(rows),
+            RowValues::Inline(values) => {
+                self.put_head(out);
+                values.iter().for_each(|value| put_value(value.as_ref(), out));
+            }
             RowValues::OutOfLine(OutOfLine { count, bytes }) => {
+                self.put_head(out);
                 put_varint(count, out);
                 put_varint(bytes, out);
             }
@@ -88,7 +95,7 @@ pub fn encode<V: AsRef<[u8]>>(
     encode_partly(parent, rdn, (entry, &Undecoded::default()), out_of_line, schema)
 }
 
-/// Works like [`encode`], but an attribute without values gets those that `undecoded` has for it.
+/// Works like [`encode`], but replaces each placeholder with its rows in `undecoded`.
 ///
 /// # Errors
 /// See [`encode`].
@@ -99,16 +106,10 @@ pub fn encode_partly<V: AsRef<[u8]>>(
     out_of_line: &[(AttributeDescription, OutOfLine)],
     schema: &Schema,
 ) -> Result<Vec<u8>, CodecError> {
-    let all = Rows { rest: &undecoded.rows };
-    let mut later = all.clone();
     let inline = entry.attributes.iter().filter_map(|Attribute { description, values }| {
-        if !values.is_empty() {
-            return Some((description, RowValues::Inline(values)));
-        }
-        let is_own = |row: &StoredAttribute<'_>| row.id == description.id && description.options.is_empty();
-        // The attributes usually keep their order.
-        let row = later.find(is_own).or_else(|| all.clone().find(is_own))?;
-        Some((description, RowValues::Encoded(row.values)))
+        let values =
+            if values.is_empty() { RowValues::Run(undecoded.run(description)?) } else { RowValues::Inline(values) };
+        Some((description, values))
     });
     let parts =
         inline.chain(out_of_line.iter().map(|(description, large)| (description, RowValues::OutOfLine(*large))));

@@ -1,13 +1,18 @@
 //! Reads a stored entry without copying it.
 
+use std::ops::Range;
+
 use super::ber::{put_attribute, put_attribute_head, take_value};
 use super::varint::{put_varint, take_counted, take_varint};
 use super::{CodecError, OutOfLine, VERSION};
 use crate::entry::{Attribute, AttributeDescription, Entry, covers_options};
-use crate::schema::AttrId;
+use crate::schema::{AttrId, Schema};
 
 /// Spare capacity for attributes that a modification adds to a decoded entry.
 const SPARE_ATTRIBUTES: usize = 2;
+/// Capacities that suffice when a modify changes a few attributes of a person.
+const USUAL_DECODED: usize = 16;
+const USUAL_SKIPPED: usize = 48;
 
 /// A view of a stored entry. Parsing validates the row boundaries. Values are decoded on demand,
 /// with bounds checks.
@@ -33,7 +38,23 @@ pub struct StoredAttribute<'a> {
 /// The rows that [`StoredEntry::to_entry_partly`] has skipped.
 #[derive(Debug, Clone, Default)]
 pub struct Undecoded {
-    pub(super) rows: Vec<u8>,
+    rows: Vec<u8>,
+    ids: Vec<AttrId>,
+    /// The type of each placeholder, and the part of `rows` that it stands for.
+    runs: Vec<(AttrId, Range<usize>)>,
+}
+
+impl Undecoded {
+    /// Returns the types of all skipped attributes.
+    pub fn ids(&self) -> &[AttrId] {
+        &self.ids
+    }
+
+    /// Returns the rows that `description` stands for, if it is that of a placeholder.
+    pub(super) fn run(&self, description: &AttributeDescription) -> Option<&[u8]> {
+        let (_, part) = self.runs.iter().find(|(id, _)| *id == description.id && description.options.is_empty())?;
+        Some(&self.rows[part.clone()])
+    }
 }
 
 /// The values of one attribute, in stored order.
@@ -124,28 +145,45 @@ impl<'a> StoredEntry<'a> {
 
     /// Decodes the entry, omitting out-of-line attributes.
     pub fn to_entry(&self) -> Entry {
-        self.to_entry_partly(|_| false).0
+        // Counting first is cheaper than growing the vector.
+        let mut attributes = Vec::with_capacity(self.attributes().count() + SPARE_ATTRIBUTES);
+        attributes.extend(self.attributes().filter(|own| own.out_of_line.is_none()).map(|own| own.decode()));
+        Entry { attributes }
     }
 
-    /// Works like [`StoredEntry::to_entry`], but lists the attributes that `skips` selects without
-    /// their values. Attributes with options are always decoded.
-    pub fn to_entry_partly(&self, skips: impl Fn(&StoredAttribute<'a>) -> bool) -> (Entry, Undecoded) {
-        // Counting first is cheaper than growing the vectors.
-        let mut attributes = Vec::with_capacity(self.attributes().count() + SPARE_ATTRIBUTES);
-        let (mut rows, mut undecoded) = (Rows { rest: self.rows }, Vec::new());
+    /// Works like [`StoredEntry::to_entry`], but leaves the attributes that `skips` selects in
+    /// their stored form. Those with options, or of an unknown type, are always decoded.
+    ///
+    /// Each run of skipped attributes in one group becomes a *placeholder*: its first attribute,
+    /// without values. It keeps the run's position while the attributes around it change.
+    pub fn to_entry_partly(&self, schema: &Schema, skips: impl Fn(&StoredAttribute<'a>) -> bool) -> (Entry, Undecoded) {
+        let mut attributes = Vec::with_capacity(USUAL_DECODED);
+        let mut undecoded = Undecoded { ids: Vec::with_capacity(USUAL_SKIPPED), ..Undecoded::default() };
+        let (mut rows, mut run_group) = (Rows { rest: self.rows }, None);
         while let (rest, Some(attribute)) = (rows.rest, rows.next()) {
             if attribute.out_of_line.is_some() {
                 continue;
             }
-            if attribute.options.is_empty() && skips(&attribute) {
-                undecoded.reserve(rest.len());
-                undecoded.extend_from_slice(&rest[..rest.len() - rows.rest.len()]);
-                attributes.push(Attribute::new(attribute.description(), Vec::new()));
-            } else {
+            let group = schema.attribute_group(attribute.id);
+            if group.is_none() || !attribute.options.is_empty() || !skips(&attribute) {
                 attributes.push(attribute.decode());
+                run_group = None;
+                continue;
+            }
+            let start = undecoded.rows.len();
+            undecoded.rows.reserve(rest.len());
+            undecoded.rows.extend_from_slice(&rest[..rest.len() - rows.rest.len()]);
+            undecoded.ids.push(attribute.id);
+            match undecoded.runs.last_mut().filter(|_| group == run_group) {
+                Some((_, part)) => part.end = undecoded.rows.len(),
+                None => {
+                    undecoded.runs.push((attribute.id, start..undecoded.rows.len()));
+                    attributes.push(Attribute::new(AttributeDescription::plain(attribute.id), Vec::new()));
+                    run_group = group;
+                }
             }
         }
-        (Entry { attributes }, Undecoded { rows: undecoded })
+        (Entry { attributes }, undecoded)
     }
 
     /// Returns whether any attribute has its values stored separately.

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::entry::{Attribute, AttributeDescription, Entry};
-use crate::schema::Schema;
+use crate::schema::{AttrId, Schema};
 
 fn schema() -> &'static Schema {
     static SHIPPED: std::sync::LazyLock<Schema> = std::sync::LazyLock::new(Schema::shipped);
@@ -170,7 +170,8 @@ fn walk(bytes: &[u8]) {
         attribute.put_ber("name", &mut Vec::new());
         let _ = stored.attribute(attribute.id()).count();
     }
-    let _ = (stored.to_entry(), stored.to_entry_partly(|_| true), StoredEntry::moved(bytes, 1, &mut Vec::new()));
+    let _ =
+        (stored.to_entry(), stored.to_entry_partly(schema(), |_| true), StoredEntry::moved(bytes, 1, &mut Vec::new()));
     let _ = (stored.user_attributes().count(), stored.operational_attributes().count());
 }
 
@@ -190,13 +191,23 @@ proptest! {
         prop_assert_eq!(stored.check(), Ok(()));
         entry.arrange(schema);
         prop_assert_eq!(stored.to_entry(), entry);
-        let (mut part, undecoded) = stored.to_entry_partly(|own| parent >> (own.id().0 % 64) & 1 == 1);
+        let is_skipped = |id: AttrId| parent >> (id.0 % 64) & 1 == 1;
+        let (mut part, undecoded) = stored.to_entry_partly(schema, |own| is_skipped(own.id()));
         prop_assert_eq!(&encode_partly(parent, &rdn, (&part, &undecoded), &[], schema).unwrap(), &bytes);
         let mut whole = stored.to_entry();
-        part.attributes.reverse();
-        whole.attributes.reverse();
-        let reversed = encode_partly(parent, &rdn, (&part, &undecoded), &[], schema);
-        prop_assert_eq!(reversed, encode(parent, &rdn, &whole, &[], schema));
+        let descriptions = whole.attributes.iter().map(|own| own.description.clone());
+        let (skipped, decoded): (Vec<_>, Vec<_>) =
+            descriptions.partition(|own| own.options.is_empty() && is_skipped(own.id));
+        prop_assert!(skipped.iter().map(|own| &own.id).eq(undecoded.ids()));
+        // Skipped attributes keep their order while the others move to the end, one by one.
+        for description in decoded {
+            for entry in [&mut part, &mut whole] {
+                let attribute = entry.remove(&description).unwrap();
+                entry.attributes.push(attribute);
+            }
+            let moved = encode_partly(parent, &rdn, (&part, &undecoded), &[], schema);
+            prop_assert_eq!(moved, encode(parent, &rdn, &whole, &[], schema));
+        }
         prop_assert_eq!((stored.parent(), stored.rdn()), (parent, &*rdn));
     }
 

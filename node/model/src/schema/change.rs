@@ -35,8 +35,9 @@ impl Schema {
         if let Some(class) = self.object_classes().find(|class| class.must.contains(&id) || class.may.contains(&id)) {
             return in_use(class.name());
         }
-        let place = slot(id.0).filter(|place| *place < self.attributes.len());
-        let Some(attribute) = place.and_then(|place| self.attributes[place].take()) else { return Ok(()) };
+        let Some(place) = slot(id.0).filter(|place| *place < self.attributes.len()) else { return Ok(()) };
+        let Some(attribute) = self.attributes[place].take() else { return Ok(()) };
+        self.groups[place] = None;
         for name in attribute.names.iter().chain([&attribute.oid]) {
             self.attribute_names.remove(name);
         }
@@ -50,6 +51,7 @@ impl Schema {
         while self.attributes.last().is_some_and(Option::is_none) {
             self.attributes.pop();
             self.subtypes.pop();
+            self.groups.pop();
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::parse::{AttributeDef, ClassDef};
 use super::pending::{Def, Pending, read};
-use super::{AttrId, AttributeType, ObjectClass, ObjectClassId, ObjectClassKind, Schema, Usage, slot};
+use super::{AttrId, AttributeGroup, AttributeType, ObjectClass, ObjectClassId, ObjectClassKind, Schema, Usage, slot};
 use crate::matching_rule::{MatchingRule, RuleKind};
 use crate::syntax::Syntax;
 
@@ -127,6 +127,7 @@ impl Schema {
         if self.attributes.len() <= place {
             self.attributes.resize(place + 1, None);
             self.subtypes.resize(place + 1, Vec::new());
+            self.groups.resize(place + 1, None);
         }
         if self.attributes[place].is_some() {
             return Err(format!("number {} is given to two attribute types", id.0));
@@ -137,6 +138,11 @@ impl Schema {
         if attribute.oid == super::OBJECT_CLASS_OID {
             self.object_class = Some(id);
         }
+        self.groups[place] = Some(match attribute.is_operational() {
+            _ if self.object_class == Some(id) => AttributeGroup::ObjectClass,
+            true => AttributeGroup::Operational,
+            false => AttributeGroup::User,
+        });
         let mut above = attribute.superior;
         self.attributes[place] = Some(Arc::new(attribute));
         self.subtypes[place] = vec![id];

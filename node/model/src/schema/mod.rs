@@ -177,6 +177,9 @@ pub struct Schema {
     class_names: NameMap<ObjectClassId>,
     /// Indexed by attribute ID - 1. Lists the type and all its subtypes, sorted.
     subtypes: Vec<Vec<AttrId>>,
+    /// Indexed like `attributes`. A write needs the group of each of its entry's attributes, and
+    /// would otherwise load as many definitions into the processor's cache.
+    groups: Vec<Option<AttributeGroup>>,
     object_class: Option<AttrId>,
 }
 
@@ -202,12 +205,7 @@ impl Schema {
 
     /// Returns the group that an attribute type sorts into, or `None` for an unknown ID.
     pub fn attribute_group(&self, id: AttrId) -> Option<AttributeGroup> {
-        let attribute = self.attribute_by_id(id)?;
-        Some(match attribute.is_operational() {
-            _ if self.object_class == Some(id) => AttributeGroup::ObjectClass,
-            true => AttributeGroup::Operational,
-            false => AttributeGroup::User,
-        })
+        *self.groups.get(slot(id.0)?)?
     }
 
     /// Returns the highest attribute ID in use, or 0 for an empty schema.
@@ -223,6 +221,11 @@ impl Schema {
     /// Returns the type and all its subtypes, sorted. The list is empty for an unknown ID.
     pub fn subtypes(&self, id: AttrId) -> &[AttrId] {
         slot(id.0).and_then(|slot| self.subtypes.get(slot)).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns `id` and then its supertypes, the nearest first.
+    pub fn supertypes(&self, id: AttrId) -> impl Iterator<Item = AttrId> {
+        std::iter::successors(Some(id), |id| self.attribute_by_id(*id)?.superior)
     }
 
     /// Looks up an object class by name or OID, ignoring case.

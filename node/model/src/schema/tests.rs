@@ -356,12 +356,30 @@ fn definitions_in_use_are_not_removed() {
     assert_eq!(schema.remove(DefinitionKind::AttributeType, "zone").unwrap(), numbers.0);
     assert!(schema.attribute("zOne").is_none() && schema.attribute("1.2.3").is_none());
     assert!(!schema.subtypes(schema.attribute("name").unwrap().id).contains(&AttrId(numbers.0)));
+    assert_eq!(schema.attribute_group(AttrId(numbers.0)), None);
     // A rebuilt schema must assign the same next ID, or replicas would diverge after a restart.
     let mut rebuilt = Schema::rebuild(schema.definitions()).unwrap();
     for schema in [&mut schema, &mut rebuilt] {
         schema.add_text("attributetype ( 1.2.9 NAME 'zNine' SUP name )").unwrap();
         assert_eq!(schema.attribute("zNine").unwrap().id.0, numbers.0);
     }
+}
+
+#[test]
+fn the_group_of_a_type_follows_its_definition() {
+    let mut schema =
+        with_core("attributetype ( 1.2.3 NAME 'zOne' SUP name )\nattributetype ( 1.2.4 NAME 'zTwo' SUP cn )");
+    let [class, one, two, cn, name] =
+        ["objectClass", "zOne", "zTwo", "cn", "name"].map(|own| schema.attribute(own).unwrap().id);
+    assert_eq!(schema.supertypes(two).collect::<Vec<_>>(), [two, cn, name]);
+    assert_eq!(schema.attribute_group(class), Some(AttributeGroup::ObjectClass));
+    assert_eq!(schema.attribute_group(two), Some(AttributeGroup::User));
+    schema
+        .replace_text("attributetype ( 1.2.4 NAME 'zTwo' SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 USAGE dSAOperation )")
+        .unwrap();
+    assert_eq!(schema.attribute_group(two), Some(AttributeGroup::Operational));
+    schema.remove(DefinitionKind::AttributeType, "zOne").unwrap();
+    assert_eq!(schema.attribute_group(one), None);
 }
 
 #[test]
