@@ -1,9 +1,9 @@
 //! Decides which values of an entry a modify decodes.
 //!
-//! Most modifies change one attribute of dozens. The others stay in their stored form, and both the
-//! old and the new entry have only placeholders for them, so every comparison finds them unchanged.
-//! A check that reads an unchanged attribute must therefore list it here. One that only needs to
-//! know the types can ask `Loaded::undecoded`.
+//! Most modifies change one attribute of dozens. The others stay in their stored form. Both the
+//! old and the new entry have only placeholders for them, so every comparison finds them
+//! unchanged. A check that reads an unchanged attribute must therefore list it here. One that
+//! needs only the types can ask `Loaded::undecoded`.
 
 use super::batch::Batch;
 use super::context::Context;

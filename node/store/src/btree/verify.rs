@@ -196,7 +196,7 @@ impl Walk<'_> {
         if page::tree(&bytes) != expected.tree {
             return Err(corrupt("page of another tree"));
         }
-        // The keys are in order, so the outer ones decide. The first key of an inner node is unused.
+        // The keys are in order, so the outer ones decide. An inner node does not use its first.
         let (count, first) = (node.count(), usize::from(!node.is_leaf()));
         if first < count
             && (expected.low.is_some_and(|low| key_at(node, first).as_slice() < low)
