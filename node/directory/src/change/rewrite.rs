@@ -174,6 +174,7 @@ fn structural_class(
         let old = modify_large::represented(&loaded.entry, &loaded.large, &[], stand_in)?;
         check_against(batch, &old, &modify_large::represented(entry, &loaded.large, changes, stand_in)?, undecoded)
     } else {
+        // At this level, `load_partly` has decoded every attribute of such an entry.
         let first = |own: &AttributeDescription| out_of_line::read(&batch.txn, &out_of_line::prefix(id, own), 1);
         let whole = modify_large::represented(entry, &loaded.large, changes, first)?;
         schema.check_entry(&whole).map(|checked| checked.structural)

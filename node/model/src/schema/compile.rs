@@ -71,14 +71,8 @@ impl Schema {
                 }
             },
         };
-        let mut depth = 0;
-        let mut above = superior;
-        while let Some(attribute) = above {
-            depth += 1;
-            if depth > MAX_DEPTH {
-                return Err(format!("attribute type {shown}: more than {MAX_DEPTH} superiors above one another"));
-            }
-            above = attribute.superior.and_then(|id| self.attribute_by_id(id));
+        if superior.is_some_and(|superior| self.supertypes(superior.id).nth(MAX_DEPTH).is_some()) {
+            return Err(format!("attribute type {shown}: more than {MAX_DEPTH} superiors above one another"));
         }
         let syntax = match (&def.syntax, superior) {
             (Some(oid), _) => Syntax::from_oid(oid).ok_or_else(|| {
@@ -143,17 +137,15 @@ impl Schema {
             true => AttributeGroup::Operational,
             false => AttributeGroup::User,
         });
-        let mut above = attribute.superior;
         self.attributes[place] = Some(Arc::new(attribute));
         self.subtypes[place] = vec![id];
-        // This loop terminates, because resolving the type checked its depth.
-        while let Some(ancestor) = above {
+        // This list ends, because resolving the type checked its depth.
+        for ancestor in self.supertypes(id).skip(1).collect::<Vec<_>>() {
             if let Some(family) = slot(ancestor.0).and_then(|place| self.subtypes.get_mut(place))
                 && let Err(at) = family.binary_search(&id)
             {
                 family.insert(at, id);
             }
-            above = self.attribute_by_id(ancestor).and_then(|attribute| attribute.superior);
         }
         Ok(())
     }

@@ -251,14 +251,15 @@ fn a_refused_text_changes_nothing() {
 
 #[test]
 fn chains_of_superiors_are_bounded() {
-    let mut text = String::new();
-    for at in (1..100).rev() {
-        text += &format!(
-            "attributetype ( 1.2.{at} NAME 'a{at}' SUP {} )\n",
-            if at == 1 { "name".to_owned() } else { format!("a{}", at - 1) }
-        );
-    }
-    assert!(refused(&mut Schema::shipped(), &text).contains("superiors"));
+    let chain = |length: usize| {
+        let superior = |at: usize| if at == 1 { "name".to_owned() } else { format!("a{}", at - 1) };
+        let line = |at: usize| format!("attributetype ( 1.2.{at} NAME 'a{at}' SUP {} )\n", superior(at));
+        (1..=length).rev().map(line).collect::<String>()
+    };
+    let schema = with_core(&chain(32));
+    let [top, bottom] = ["name", "a32"].map(|own| schema.attribute(own).unwrap().id);
+    assert!(schema.subtypes(top).contains(&bottom));
+    assert!(refused(&mut Schema::shipped(), &chain(33)).contains("more than 32 superiors"));
 }
 
 #[test]
