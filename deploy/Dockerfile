@@ -26,9 +26,12 @@ CMD ["serve"]
 # deploy/image replaces everything from the next line on.
 FROM rust:1-slim-bookworm AS source
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev make python3
+# Without this component, deploy/binary falls back to the plain build.
+RUN rustup component add llvm-tools || true
 WORKDIR /source
 COPY . .
-RUN deploy/static /bindery && deploy/notice > /NOTICE
+ARG BINDERY_BUILD=optimised
+RUN deploy/binary /bindery && deploy/notice > /NOTICE
 
 FROM runtime
 COPY --from=source /bindery /NOTICE /source/LICENSE /

@@ -13,6 +13,7 @@
 #   BINDERY_PUBLISH    host address on which the LDAP ports are published [0.0.0.0]
 #   BINDERY_RAFT__TRUST_DISK   see ../docs/recovery.md [untouched]
 #   BINDERY_IMAGE      image to run, built from source if it is missing [bindery:latest]
+#   BINDERY_BUILD      "optimised" takes over twice as long to build, and runs faster [plain]
 #
 # Optional services, enabled with --profile NAME before "up":
 #   five          two more nodes, to be added with "member add"
@@ -35,6 +36,8 @@ x-node: &node
   build: &build
     context: ..
     dockerfile: deploy/Dockerfile
+    args:
+      BINDERY_BUILD: ${BINDERY_BUILD:-plain}
   restart: unless-stopped
   # A node needs time to transfer leadership and write a checkpoint before it exits.
   stop_grace_period: 30s

@@ -11,6 +11,7 @@
 #   BINDERY_ADDRESS    address of this machine to listen on [0.0.0.0]
 #   BINDERY_RAFT__TRUST_DISK   see ../../docs/recovery.md [untouched]
 #   BINDERY_IMAGE      image to run, built from source if it is missing [bindery:latest]
+#   BINDERY_BUILD      "plain" builds in under half the time, and runs more slowly [optimised]
 
 services:
   node:
@@ -18,6 +19,8 @@ services:
     build:
       context: ../..
       dockerfile: deploy/Dockerfile
+      args:
+        BINDERY_BUILD: ${BINDERY_BUILD:-optimised}
     restart: unless-stopped
     # A node needs time to transfer leadership and write a checkpoint before it exits.
     stop_grace_period: 30s

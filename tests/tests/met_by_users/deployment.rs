@@ -1,6 +1,7 @@
 //! The files in `deploy/`, the certificates that they create, and the manual. `containers.rs` runs
 //! the Compose files in Docker.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -206,6 +207,46 @@ fn u117_the_image_is_built_from_the_sources_alone() {
         assert!(if admitted.starts_with("deploy") { path.is_file() } else { path.exists() }, "{admitted}");
     }
     has(&repository_file("docs/upgrade.md"), "## Returning to the previous version");
+}
+
+#[test]
+fn docker_receives_every_script_that_its_build_calls() {
+    let ignore = repository_file(".dockerignore");
+    let scripts: Vec<&str> = ignore.lines().filter_map(|line| line.strip_prefix("!deploy/")).collect();
+    let mut called = BTreeSet::new();
+    for caller in scripts.iter().chain([&"Dockerfile"]) {
+        let text = repository_file(&format!("deploy/{caller}")).replace("$here/", "deploy/");
+        let paths = text.lines().filter(|line| !line.starts_with('#')).flat_map(|line| line.split("deploy/").skip(1));
+        called.extend(paths.map(|path| path.chars().take_while(char::is_ascii_lowercase).collect::<String>()));
+    }
+    assert_eq!(Vec::from_iter(called), scripts);
+}
+
+#[test]
+fn the_binary_for_production_is_optimised_if_it_can_be() {
+    let build = |choice: &str, optimise: &str| {
+        let folder = tempfile::tempdir().unwrap();
+        let binary = repository_file("deploy/binary");
+        for (name, text) in [("binary", &*binary), ("optimise", optimise), ("static", "echo plain > \"$1\"")] {
+            std::fs::write(folder.path().join(name), text).unwrap();
+        }
+        // A file that this process has written may still be open in another test's child.
+        let line = "mkdir own && install binary optimise static own && own/binary new/file";
+        let mut shell = Command::new("sh");
+        let output = shell.args(["-c", line]).env("BINDERY_BUILD", choice).current_dir(&folder).output().unwrap();
+        (output, std::fs::read_to_string(folder.path().join("new/file")).unwrap_or_default())
+    };
+    let works = "echo optimised > \"$1\"";
+    for (choice, expected) in [("", "optimised\n"), ("optimised", "optimised\n"), ("plain", "plain\n")] {
+        let (output, built) = build(choice, works);
+        assert_eq!((output.status.success(), &*built), (true, expected), "{choice}");
+    }
+    let (output, built) = build("", "exit 1");
+    succeeds(&output, "will be a plain one");
+    assert_eq!(built, "plain\n");
+    let (output, built) = build("fast", works);
+    fails(&output, "must be \"optimised\" or \"plain\"");
+    assert_eq!(built, "");
 }
 
 #[test]
