@@ -31,6 +31,9 @@ use crate::replica::write::Writes;
 use crate::replica::{bootstrap, clock, consistency, data_dir, ignored, index_build, repair, seal, seed, upkeep};
 use crate::tls::{self, Certificates, NodeNetwork, Protection};
 
+/// Marks the binary of `deploy/optimise`. An image gets the plain one if that script fails.
+const BUILD: &str = if option_env!("BINDERY_OPTIMISED").is_some() { ", optimised build" } else { "" };
+
 /// The reason why a node failed to start or stopped unexpectedly.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
@@ -240,6 +243,7 @@ async fn open_directory(
     raft: &Options,
     fetcher: &Arc<Fetcher>,
 ) -> Result<(Directory, Arc<DirectoryMachine>), RunError> {
+    tracing::info!("Bindery {}{BUILD}", env!("CARGO_PKG_VERSION"));
     // A slip in a relative path, or a stray character, starts an empty directory.
     tracing::info!("data in {:?}", std::path::absolute(&config.data).as_ref().unwrap_or(&config.data));
     let folder = config.data.join("store");

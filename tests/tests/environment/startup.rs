@@ -36,6 +36,12 @@ fn an_exceeded_quota_counts_as_a_full_disk() {
 }
 
 #[test]
+fn the_log_names_the_version() {
+    let cluster = ProcessCluster::start(single());
+    has(&cluster.nodes[0].output(), concat!("Bindery ", env!("CARGO_PKG_VERSION")));
+}
+
+#[test]
 fn a_misspelt_level_keeps_the_log_and_a_single_node_stops_without_complaint() {
     let mut cluster = ProcessCluster::start(ClusterOptions { extra: "[log]\nlevel = 'inof'".into(), ..single() });
     let node = &mut cluster.nodes[0];
