@@ -144,6 +144,12 @@ fn no_promise_is_ever_broken() {
     assert!(failures.is_empty(), "{} of {count} seeds failed; the first:\n{}", failures.len(), failures[0]);
 }
 
+/// With this seed, the leader meets the page while it writes its backlog for the snapshot.
+#[test]
+fn a_corrupt_page_does_not_stop_a_leader_that_must_send_a_snapshot() {
+    run(&[plan(8_602_233)], None).1.unwrap_or_else(|why| panic!("{why}"));
+}
+
 #[test]
 fn one_seed_gives_one_trace() {
     if Command::new("faketime").output().is_err() {

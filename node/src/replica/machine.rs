@@ -299,7 +299,13 @@ impl Machine for DirectoryMachine {
     }
 
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
-        let reader = self.directory.snapshot().map_err(failed("snapshot"))?;
+        let reader = match self.directory.snapshot() {
+            // An error here would stop the node before it can repair the page.
+            Err(error) if error.is_damage() => {
+                return Ok(Box::new(DamagedSource { applied: self.applied.lock().clone(), why: error.to_string() }));
+            }
+            reader => reader.map_err(failed("snapshot"))?,
+        };
         Ok(Box::new(Source { applied: applied_to_raft(reader.applied().clone()), reader }))
     }
 
@@ -327,6 +333,22 @@ impl SnapshotSource for Source {
     fn next_chunk(&mut self, max_bytes: usize) -> Result<Option<Bytes>, MachineError> {
         let chunk = self.reader.next_chunk(max_bytes).map_err(failed("snapshot"))?;
         Ok(chunk.map(Bytes::from))
+    }
+}
+
+/// Fails only its own transfer, as a [`Source`] does that meets a corrupt page later.
+struct DamagedSource {
+    applied: Applied,
+    why: String,
+}
+
+impl SnapshotSource for DamagedSource {
+    fn applied(&self) -> Applied {
+        self.applied.clone()
+    }
+
+    fn next_chunk(&mut self, _: usize) -> Result<Option<Bytes>, MachineError> {
+        Err(MachineError { message: format!("snapshot: {}", self.why), source: None })
     }
 }
 
