@@ -18,6 +18,8 @@ pub mod ignored;
 pub mod index_build;
 pub mod last_backup;
 pub mod machine;
+#[cfg(test)]
+mod machine_test;
 pub mod options;
 pub mod read;
 pub mod repair;
