@@ -1,6 +1,7 @@
 //! Makes a blank node a member, by bootstrapping a new cluster or joining the existing one.
 
 use bindery_proto::raft as wire;
+use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::{Duration, Instant};
 use wire::join_reply::Result as Joined;
@@ -100,9 +101,8 @@ async fn round(inner: &Inner, grace_over: bool) -> Result<Step, String> {
             return Ok(Step::Member(member, Some(plan)));
         }
     }
-    if let Some(member) = answers.iter().find(|a| !a.reply.cluster_id.is_empty()) {
-        let leader = answers.iter().map(|a| &a.reply.leader_address).find(|address| !address.is_empty());
-        return join(inner, leader.unwrap_or(&member.peer.address)).await;
+    if let Some(address) = join_address(&answers, inner.configured_names().len()) {
+        return join(inner, address).await;
     }
     let names = inner.founder_names();
     if names.first() != Some(&identity.name) {
@@ -126,6 +126,20 @@ async fn round(inner: &Inner, grace_over: bool) -> Result<Step, String> {
         return Err(format!("waiting for {silent} to form the cluster"));
     }
     form(inner, &names, &answers).await
+}
+
+/// Returns where to ask for admission, or `None` if no peer is a member.
+///
+/// A peer may have founded or restored a cluster of its own by mistake. If most of the
+/// `configured` nodes belong to one cluster, only that one counts, even while it has no leader.
+fn join_address(answers: &[Answer], configured: usize) -> Option<&str> {
+    let mut members: Vec<&Answer> = answers.iter().filter(|a| !a.reply.cluster_id.is_empty()).collect();
+    let size = |id: &Bytes| members.iter().filter(|a| a.reply.cluster_id == *id).count();
+    if let Some(id) = members.iter().map(|a| &a.reply.cluster_id).find(|id| size(id) * 2 > configured) {
+        members.retain(|a| a.reply.cluster_id == *id);
+    }
+    let leader = members.iter().map(|a| &a.reply.leader_address).find(|address| !address.is_empty());
+    leader.or(members.first().map(|a| &a.peer.address)).map(String::as_str)
 }
 
 /// Bootstraps the cluster on the first founder. All founders must have answered, and no peer that
@@ -207,4 +221,39 @@ async fn join(inner: &Inner, address: &str) -> Result<Step, String> {
         }
     }
     Err("the leader is changing".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes the cluster and the leader that each of the peers p0, p1 and so on reports.
+    fn joins(peers: &[(&'static str, &str)]) -> Option<String> {
+        let answer = |(n, (cluster, leader)): (usize, &(&'static str, &str))| Answer {
+            peer: Peer { name: format!("p{n}"), address: format!("p{n}") },
+            incarnation: [0; 16],
+            reply: wire::HelloReply {
+                cluster_id: Bytes::from(*cluster),
+                leader_address: (*leader).to_owned(),
+                ..wire::HelloReply::default()
+            },
+        };
+        let answers: Vec<Answer> = peers.iter().enumerate().map(answer).collect();
+        join_address(&answers, peers.len() + 1).map(str::to_owned)
+    }
+
+    #[test]
+    fn a_blank_node_asks_the_leader_or_else_any_member() {
+        assert_eq!(joins(&[("", ""), ("", "")]), None);
+        assert_eq!(joins(&[("", ""), ("a", "")]).unwrap(), "p1");
+        assert_eq!(joins(&[("a", ""), ("a", "p7")]).unwrap(), "p7");
+        // After a recovery, a node of the old cluster may still run.
+        assert_eq!(joins(&[("old", ""), ("new", "p1")]).unwrap(), "p1");
+    }
+
+    #[test]
+    fn a_stray_cluster_does_not_draw_a_node_away_from_the_majority() {
+        assert_eq!(joins(&[("stray", "p0"), ("a", "p3"), ("a", "p3"), ("a", "p3")]).unwrap(), "p3");
+        assert_eq!(joins(&[("stray", "p0"), ("a", ""), ("a", ""), ("a", "")]).unwrap(), "p1");
+    }
 }
