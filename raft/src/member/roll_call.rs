@@ -34,10 +34,7 @@ impl Inner {
         let membership = stored.membership();
         let mut answers = FuturesUnordered::new();
         for (id, member) in membership.voter_ids().filter_map(|id| Some((id, membership.get_node(&id)?))) {
-            // Only a leader can record a move, so elections try both addresses (`rpc::addresses`).
-            let configured = self.others().filter(|peer| peer.name == member.name).map(|peer| &peer.address);
-            let addresses: BTreeSet<&String> = configured.chain([&member.address]).collect();
-            answers.extend(addresses.into_iter().map(|address| self.await_presence(running, id, member, address)));
+            answers.extend(self.addresses_of(member).map(|address| self.await_presence(running, id, member, address)));
         }
         let mut present = BTreeSet::new();
         while let Some(id) = answers.next().await {

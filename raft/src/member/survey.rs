@@ -60,9 +60,10 @@ impl Inner {
         let own = running.metrics().membership_config;
         let reported = running.reported_membership.lock().clone();
         let members = own.membership().nodes().chain(reported.membership().nodes());
-        let members = members.filter(|(id, _)| **id != running.id).map(|(_, member)| &member.address);
-        let configured = self.others().filter(|peer| !self.machine.has_removed(&peer.name)).map(|peer| &peer.address);
-        let addresses: BTreeSet<&String> = members.chain(configured).collect();
+        // A name is barred before its removal, which may then fail. Such a member still counts.
+        let members = members.filter(|(id, _)| **id != running.id).flat_map(|(_, member)| self.addresses_of(member));
+        let configured = self.others().filter(|peer| !self.machine.has_removed(&peer.name)).map(|peer| &*peer.address);
+        let addresses: BTreeSet<&str> = members.chain(configured).collect();
         let answers = join_all(addresses.into_iter().map(|address| self.interview(running, address))).await;
         let answers: Vec<Answer> = answers.into_iter().flatten().collect();
 

@@ -19,6 +19,7 @@ use crate::data_dir::identity::IdentityStore;
 use crate::machine::Machine;
 use crate::options::{Options, Peer};
 use crate::rpc::channels::{Channels, Purpose};
+use crate::types::Member;
 
 /// The node's lifecycle phase.
 #[derive(Clone)]
@@ -88,6 +89,18 @@ impl Inner {
     /// Returns the other configured nodes.
     pub fn others(&self) -> impl Iterator<Item = &Peer> {
         self.options.peers.iter().filter(|p| p.name != self.options.name)
+    }
+
+    /// Returns the configured address of `member`, if the membership has another one. Only a
+    /// leader can record a move, and it may need that member's help first.
+    pub fn other_address(&self, member: &Member) -> Option<&str> {
+        let peer = self.others().find(|peer| peer.name == member.name)?;
+        (peer.address != member.address).then_some(&peer.address)
+    }
+
+    /// Returns every address at which `member` may answer.
+    pub fn addresses_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a str> {
+        self.other_address(member).into_iter().chain([&*member.address])
     }
 
     /// Returns all configured names, including this node's, in sorted order.

@@ -1,15 +1,22 @@
 //! Polls the other voters for their time, disk space status and vote.
 
+use std::pin::pin;
+
 use bindery_proto::raft as wire;
+use futures_util::future::{Either, select};
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use tokio::time::{Duration, Instant};
 
 use super::inner::Inner;
 use super::running::Running;
 use crate::metrics::last_contact;
+use crate::types::Member;
 
 /// A slower reply is useless for comparing clocks. This also bounds a read's wait for one voter.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The delay before a voter is also asked at its configured address. That is usually the outdated
+/// one of the two, so a round should not dial it while the recorded address answers.
+const OTHER_ADDRESS_AFTER: Duration = Duration::from_millis(100);
 
 pub(crate) struct Answer {
     pub id: u64,
@@ -28,22 +35,37 @@ impl Inner {
         let needed = membership.voter_ids().count() / 2;
         let mut others: Vec<u64> = membership.voter_ids().filter(|id| *id != running.id).collect();
         others.sort_by_key(|id| last_contact(&metrics, *id).unwrap_or(Duration::MAX));
-        let others = others.into_iter().filter_map(|id| Some((id, membership.get_node(&id)?.address.clone())));
+        let others = others.into_iter().filter_map(|id| Some((id, membership.get_node(&id)?.clone())));
         let asked: FuturesUnordered<_> = (1_usize..)
             .zip(others)
-            .map(|(count, (id, address))| async move {
+            .map(|(count, (id, member))| async move {
                 let pause = stagger * count.saturating_sub(needed) as u32;
                 if !pause.is_zero() {
                     tokio::time::sleep(pause).await;
                 }
-                self.ask_voter(running, id, address).await
+                self.ask_voter(running, id, &member).await
             })
             .collect();
         asked.filter_map(std::future::ready)
     }
 
-    async fn ask_voter(&self, running: &Running, id: u64, address: String) -> Option<Answer> {
-        let mut client = self.peer(&address).ok()?;
+    async fn ask_voter(&self, running: &Running, id: u64, member: &Member) -> Option<Answer> {
+        let recorded = pin!(self.ask_voter_at(running, id, &member.address));
+        let Some(address) = self.other_address(member) else { return recorded.await };
+        // Boxed, because nearly all rounds end above.
+        let configured = Box::pin(async {
+            tokio::time::sleep(OTHER_ADDRESS_AFTER).await;
+            self.ask_voter_at(running, id, address).await
+        });
+        match select(recorded, configured).await {
+            Either::Left((None, configured)) => configured.await,
+            Either::Right((None, recorded)) => recorded.await,
+            Either::Left((answer, _)) | Either::Right((answer, _)) => answer,
+        }
+    }
+
+    async fn ask_voter_at(&self, running: &Running, id: u64, address: &str) -> Option<Answer> {
+        let mut client = self.peer(address).ok()?;
         let (asked, asked_us) = (Instant::now(), self.clock.now_us());
         let call = client.clock(running.envelope(id).wrap(wire::Empty {}));
         let reply = tokio::time::timeout(ANSWER_TIMEOUT, call).await.ok()?.ok()?.into_inner();

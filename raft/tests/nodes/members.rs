@@ -10,6 +10,11 @@ use tokio::time::Instant;
 async fn all_moved() -> Nodes {
     let mut nodes = Nodes::formed(3, |_| {}).await;
     nodes.write(0, "a=1").await;
+    move_all(&mut nodes).await;
+    nodes
+}
+
+async fn move_all(nodes: &mut Nodes) {
     for node in &mut nodes.nodes {
         node.stop().await;
         node.move_away();
@@ -20,7 +25,6 @@ async fn all_moved() -> Nodes {
             node.options.peers[at] = own[at].clone();
         }
     }
-    nodes
 }
 
 /// All recorded addresses are dead, and recording the new ones needs a leader.
@@ -56,6 +60,22 @@ async fn members_that_have_moved_count_as_present_before_an_election() {
         node.kill().await;
     }
     tokio::time::timeout_at(soon(), nodes.cluster(0).quorum_lost()).await.expect("a real outage is noticed");
+}
+
+/// An admission needs a read, and no move is recorded until the admission has ended.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_serves_before_the_moves_of_its_voters_are_recorded() {
+    let mut nodes = Nodes::formed(3, |_| {}).await;
+    let recorded: Vec<String> = nodes.nodes.iter().map(|node| node.options.advertise.clone()).collect();
+    move_all(&mut nodes).await;
+    // The nodes claim their old addresses, so the new ones are never recorded.
+    for (node, address) in nodes.nodes.iter_mut().zip(recorded) {
+        node.options.advertise = address;
+    }
+    nodes.start_all().await;
+    let leader = nodes.leader().await;
+    nodes.write(leader, "a=1").await;
+    barrier(nodes.cluster(leader), soon()).await.unwrap();
 }
 
 /// The moved node knows an outdated leader or none, and the current leader cannot reach it.
