@@ -13,7 +13,7 @@ use tokio::time::{Duration, Instant};
 
 use super::silence::Silence;
 use crate::error::StartError;
-use crate::metrics::matched_index;
+use crate::metrics::{hears_quorum, last_contact, leader_id, matched_index};
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
 use crate::state::running::Running;
@@ -24,8 +24,8 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const JOINT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A learner's log must stay this close to the leader's until the learner is promoted.
 const CAUGHT_UP_ENTRIES: u64 = 128;
-/// A member that hears from no leader for this long checks whether it was removed. This is longer
-/// than any election.
+/// A member that is adrift for this long checks whether it was removed. This is longer than any
+/// election.
 const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// A node that still refuses an unknown sender after asking this often knows nobody who could
 /// vouch for it.
@@ -72,23 +72,33 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
                 Leader::Me => tokio::time::timeout(CHANGE_TIMEOUT, inner.lead(&running, &mut state)).await,
                 Leader::Other { .. } | Leader::Unknown => {
                     state = LeaderState::default();
-                    if asked.elapsed() >= REMOVAL_CHECK_INTERVAL {
-                        asked = Instant::now();
-                        if inner.is_removed(&running).await {
-                            return inner.end_membership();
-                        }
-                    }
                     Ok(Ok(()))
                 }
             };
             if let Ok(Err(why)) = result {
                 tracing::debug!(why, "membership upkeep");
             }
+            if asked.elapsed() >= REMOVAL_CHECK_INTERVAL {
+                asked = Instant::now();
+                if is_adrift(&running).await && inner.is_removed(&running).await {
+                    return inner.end_membership();
+                }
+            }
             if matches!(*inner.phase.borrow(), Phase::Failed(_)) {
                 return;
             }
         }
     });
+}
+
+/// Returns whether this node hears no leader, or leads and hears no quorum. Nothing else deposes a
+/// leader that was removed while it was cut off, because the members refuse its calls.
+async fn is_adrift(running: &Running) -> bool {
+    let metrics = running.metrics();
+    if leader_id(&metrics) == Some(running.id) {
+        return !hears_quorum(&metrics, REMOVAL_CHECK_INTERVAL, |id| last_contact(&metrics, id));
+    }
+    running.vote().await.is_some_and(|(_, heard_ago)| heard_ago.is_none_or(|ago| ago >= REMOVAL_CHECK_INTERVAL))
 }
 
 impl Inner {
@@ -144,10 +154,6 @@ impl Inner {
     /// Asks the other nodes whether this node was removed. The leader does not notify a removed
     /// member, but simply stops contacting it.
     async fn is_removed(&self, running: &Running) -> bool {
-        match running.vote().await {
-            Some((_, heard_ago)) if heard_ago.is_none_or(|ago| ago >= REMOVAL_CHECK_INTERVAL) => {}
-            _ => return false,
-        }
         let metrics = running.metrics();
         let members = metrics.membership_config.membership().nodes().filter(|(id, _)| **id != running.id);
         let addresses: BTreeSet<&String> =

@@ -12,7 +12,8 @@ use bindery_proto::raft::raft_client::RaftClient;
 use bindery_proto::raft::{Vote, VoteRequest};
 use bindery_tests::client::Client;
 use bindery_tests::demo::Demo;
-use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
+use rustix::process::Signal;
 
 use crate::support::*;
 
@@ -118,6 +119,21 @@ async fn u130_a_removed_node_stays_out_until_it_is_added_again() {
     // Now that the node is a member again, it can rejoin automatically after losing its disk.
     restart_empty(&mut cluster.nodes[2]);
     eventually(&cluster.nodes[2], |node| found(node, "(uid=*)") == Some(1));
+}
+
+/// The members refuse its calls, so it never learns of the later election.
+#[test]
+fn a_leader_that_was_removed_while_it_was_cut_off_stops() {
+    let cluster = loaded(with_tls(), &people(1));
+    let leader = cluster.leader();
+    let (old, other) = (&cluster.nodes[leader], &cluster.nodes[(leader + 1) % 3]);
+    signal(old.pid(), Signal::STOP);
+    eventually(other, |node| node.admin(&["member", "remove", &old.name]).status.success());
+    // Answers that were already under way would tell it of the election.
+    std::thread::sleep(Duration::from_secs(5));
+    signal(old.pid(), Signal::CONT);
+    eventually(old, |node| node.has_exited());
+    has(&old.output(), "was removed from its cluster");
 }
 
 #[test]
