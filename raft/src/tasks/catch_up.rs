@@ -98,9 +98,9 @@ impl Inner {
             DiskHistory::Copied | DiskHistory::Unknown => false,
         };
         let members = running.reported_membership.lock().membership().clone();
-        let silent = round.silent(running.id).into_iter().filter_map(|id| Some(members.get_node(&id)?.name.clone()));
+        let silent = round.silent(running.id).into_iter().filter_map(|id| members.get_node(&id));
         let mut state = running.freshness.state.lock();
-        state.silent = silent.collect();
+        state.silent = silent.map(|member| format!("{} at {}", member.name, member.address)).collect();
         state.benefit_of_doubt = looks_current && age >= USUAL_START && !(round.has_leader() && state.floor.is_some());
     }
 }
