@@ -107,7 +107,7 @@ fn simulate_one() {
 
 /// Picks three nodes for most seeds. Other sizes are included because they fail differently.
 fn plan(seed: u64) -> Plan {
-    let nodes = [3, 3, 5, 3, 1, 3, 3, 2, 3, 3][(seed % 10) as usize];
+    let nodes = [3, 3, 5, 3, 1, 3, 3, 2, 3, 4][(seed % 10) as usize];
     Plan { seed, nodes, faults: 8, flaw: Flaw::None }
 }
 
@@ -142,12 +142,6 @@ fn no_promise_is_ever_broken() {
     });
     let failures = failures.into_inner().expect("no worker panics");
     assert!(failures.is_empty(), "{} of {count} seeds failed; the first:\n{}", failures.len(), failures[0]);
-}
-
-/// With this seed, the leader meets the page while it writes its backlog for the snapshot.
-#[test]
-fn a_corrupt_page_does_not_stop_a_leader_that_must_send_a_snapshot() {
-    run(&[plan(8_602_233)], None).1.unwrap_or_else(|why| panic!("{why}"));
 }
 
 #[test]

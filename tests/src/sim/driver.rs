@@ -2,6 +2,7 @@
 
 mod disks;
 mod links;
+mod members;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ const LATE_ANSWERS: u64 = 5;
 /// The fault that leaves a stale node and the nodes that missed its last writes as a majority.
 const OUTVOTE: u64 = 16;
 /// The number of fault kinds. Runs with a flaw use only those below [`OUTVOTE`].
-const FAULT_KINDS: u64 = 24;
+const FAULT_KINDS: u64 = 28;
 /// After this long without a response, a leader has timed out and sent a new request.
 const LEADER_RETRY_US: u64 = 2000 * MS;
 /// A cluster without faults must respond and converge within this time. It allows for two
@@ -53,6 +54,7 @@ enum Later {
     /// A removed or restored node restarts with an empty disk.
     Blank(usize),
     RollBack(usize),
+    Promote(usize),
     /// The node crashes and stays down for the given number of microseconds.
     Crash(usize, u64),
 }
@@ -73,8 +75,13 @@ pub struct Driver {
     restart_at: Vec<u64>,
     paused_until: Vec<u64>,
     later: Vec<(u64, Later)>,
-    /// Whether a node has lost its disk. Only one may, because the others must form a quorum.
-    wiped: bool,
+    is_healing: bool,
+    /// The nodes that have noticed their removal, and still have their old disk.
+    has_left: Vec<bool>,
+    /// Until then, a request to remove the node may still take effect.
+    leaving_until_us: Vec<u64>,
+    /// For each node, whether another has moved since it read its configuration.
+    is_outdated: Vec<bool>,
     /// An earlier state of each disk.
     copies: Vec<Option<FaultyFiles>>,
     /// The nodes that have lost data and may not have it back yet.
@@ -95,11 +102,14 @@ impl Driver {
         let history = Arc::new(History::new(net.clone(), names.clone()));
         let pace_ms = [50, 100, 300][rng.below(3) as usize];
         let leases = plan.flaw == Flaw::LongLease || (plan.flaw == Flaw::None && rng.below(3) == 0);
+        let authenticates = plan.flaw == Flaw::None && rng.below(4) > 0;
+        let ports = Arc::new(Mutex::new(vec![node::FIRST_PORT; plan.nodes]));
         let nodes: Vec<Arc<SimNode>> = (0..plan.nodes)
             .map(|number| {
                 Arc::new(SimNode {
                     number,
                     names: names.clone(),
+                    ports: ports.clone(),
                     seed: rng.next(),
                     net: net.clone(),
                     disk: Mutex::new(FaultyFiles::default()),
@@ -116,9 +126,12 @@ impl Driver {
                     ahead_us: AtomicI64::new(rng.below(CLOCK_ERROR_US) as i64),
                     doomed: Arc::new(AtomicBool::new(false)),
                     removed: AtomicBool::new(false),
+                    saw_removal: AtomicBool::new(false),
+                    replica: AtomicBool::new(false),
                     writing: AtomicBool::new(true),
                     unanswered: AtomicU64::new(0),
                     leases,
+                    authenticates,
                     pace_ms,
                     slowest_call_us: [100, 3000, 50_000][rng.below(3) as usize],
                     flaw: plan.flaw,
@@ -140,7 +153,10 @@ impl Driver {
             restart_at,
             paused_until: vec![0; plan.nodes],
             later: Vec::new(),
-            wiped: false,
+            is_healing: false,
+            has_left: vec![false; plan.nodes],
+            leaving_until_us: vec![0; plan.nodes],
+            is_outdated: vec![false; plan.nodes],
             copies: vec![None; plan.nodes],
             degraded: vec![false; plan.nodes],
             replaced: Replaced::default(),
@@ -195,8 +211,10 @@ impl Driver {
             if self.nodes[n].doomed.load(Ordering::Relaxed) {
                 let down_us = (100 + self.rng.below(1500)) * MS;
                 self.crash(n, down_us);
+                self.plan_return(n);
             }
         }
+        self.readmit();
         let problems = self.history.problems();
         if problems.is_empty() { Ok(()) } else { Err(problems.join("\n")) }
     }
@@ -222,6 +240,7 @@ impl Driver {
 
     fn boot(&mut self, n: usize) {
         self.net.boot(n);
+        self.is_outdated[n] = false;
         let (seed, mut drift) = (self.rng.next(), self.rng.below(2 * DRIFT_PPM) as i64 - DRIFT_PPM as i64);
         if self.plan.flaw == Flaw::LongLease && n as u64 != self.plan.seed % self.nodes.len() as u64 {
             drift = FAST_CLOCK_PPM;
@@ -295,7 +314,7 @@ impl Driver {
         };
         let other = self.some_node();
         let others: Vec<usize> = (0..self.nodes.len()).filter(|o| *o != n).collect();
-        let may_wipe = self.nodes.len() > 2 && !self.wiped && self.may_lose_data(n);
+        let may_wipe = self.may_wipe(n);
         match kind {
             0 | 1 => self.crash(n, length),
             2 | 3 => {
@@ -356,13 +375,9 @@ impl Driver {
                 self.ask(n, |cluster, _| async move { cluster.shutdown().await });
                 self.later.push((self.now_us + length, Later::Stopped(n)));
             }
-            12 if may_wipe => {
-                self.wiped = true;
-                self.wipe(n);
-            }
+            12 if may_wipe => self.wipe(n),
             13 if may_wipe => {
                 self.degraded[n] = true;
-                self.wiped = true;
                 self.history.note(n, format_args!("is removed"));
                 self.nodes[n].removed.store(true, Ordering::Relaxed);
                 let name = self.nodes[n].name().to_owned();
@@ -377,15 +392,15 @@ impl Driver {
             }
             OUTVOTE => self.outvote(length),
             17 | 18 => self.roll_back(n, length),
-            19 if may_wipe => {
-                self.wiped = true;
-                self.restore(n, length);
-            }
+            19 if may_wipe => self.restore(n, length),
             20 => self.slow_lookups(n, 2 * length),
             21 => self.half_open(n),
             22 => self.throttle_follower(n, 2 * length),
             // A node that is alone in its cluster has no source for a repair.
             23 if !others.is_empty() && !self.nodes[n].restored.load(Ordering::Relaxed) => self.flip_bits(n, length),
+            24 | 25 => self.retire(n, other),
+            26 => self.relocate(n, length),
+            27 => (0..self.nodes.len()).for_each(|n| self.relocate(n, length)),
             _ => {
                 self.history.note(n, format_args!("has bad connections"));
                 let (least, most) = self.latency_us;
@@ -424,6 +439,7 @@ impl Driver {
                 }
                 Later::Stopped(n) => self.crash(n, 100 * MS),
                 Later::Blank(n) => self.wipe(n),
+                Later::Promote(n) => self.promote(n),
                 Later::RollBack(n) => self.roll_back(n, 100 * MS),
                 Later::Crash(n, down_us) => self.crash(n, down_us),
             }
@@ -441,7 +457,9 @@ impl Driver {
     /// Ends all faults, and checks that the nodes restart, accept writes and converge.
     fn heal(&mut self) -> Result<(), String> {
         self.later.retain(|(_, later)| !matches!(later, Later::Cut(..) | Later::RollBack(_) | Later::Crash(..)));
+        self.is_healing = true;
         self.end_due(u64::MAX);
+        self.reconfigure();
         self.paused_until.fill(0);
         for n in 0..self.nodes.len() {
             // A transient disk failure clears by itself. A permanent one needs a restart.

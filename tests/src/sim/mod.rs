@@ -104,6 +104,8 @@ pub struct Replaced {
     pub restored: u64,
     /// Fetched again after a bit had flipped.
     pub repaired: u64,
+    /// Given up by a node that had noticed its removal.
+    pub retired: u64,
 }
 
 /// The number of trace lines in a failure message.

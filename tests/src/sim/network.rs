@@ -215,7 +215,7 @@ impl Net {
             state.send(id, LISTENER, Piece::Knock);
             id
         };
-        let stream = Stream { net: self.clone(), id, end: DIALLER };
+        let stream = Stream { net: self.clone(), id, end: DIALLER, dialler: from };
         std::future::poll_fn(|cx| {
             let mut state = self.state.lock();
             let Some(pipe) = state.pipe(id, DIALLER) else { return Poll::Ready(Err(refused())) };
@@ -250,7 +250,9 @@ impl Net {
             }
         })
         .await;
-        Stream { net: self.clone(), id, end: LISTENER }
+        // A connection that has already ended carries no request.
+        let dialler = self.state.lock().connections.get(&id).map_or(host, |connection| connection.hosts[DIALLER]);
+        Stream { net: self.clone(), id, end: LISTENER, dialler }
     }
 }
 
@@ -381,7 +383,12 @@ pub struct Stream {
     net: Net,
     id: u64,
     end: usize,
+    dialler: usize,
 }
+
+/// The host that opened a connection.
+#[derive(Clone, Copy)]
+pub struct Dialler(pub usize);
 
 impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
@@ -456,6 +463,9 @@ impl Drop for Stream {
 }
 
 impl tonic::transport::server::Connected for Stream {
-    type ConnectInfo = ();
-    fn connect_info(&self) {}
+    type ConnectInfo = Dialler;
+
+    fn connect_info(&self) -> Dialler {
+        Dialler(self.dialler)
+    }
 }

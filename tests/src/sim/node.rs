@@ -17,30 +17,33 @@ use std::time::Duration;
 use bindery_directory::{Directory, DirectoryOptions, Restore};
 use bindery_raft::{
     Applied, BlockingCalls, Body, CaughtUpHook, Clock, Cluster, Committed, ConnectError, DiskHistory, FatalHandler,
-    LogKind, Machine, MachineError, Network, NewCluster, Options, Peer, Randomness, SnapshotSink, SnapshotSource,
-    endpoint, server,
+    LogKind, Machine, MachineError, Network, NewCluster, Options, Peer, Randomness, Sender, SnapshotSink,
+    SnapshotSource, endpoint, server,
 };
 use bindery_store::StoreOptions;
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use tonic::Request;
+use tonic::service::InterceptorLayer;
 use tonic::transport::{Channel, Uri};
 
 use super::Flaw;
 use super::client::Client;
 use super::history::{Event, History};
-use super::network::Net;
+use super::network::{Dialler, Net};
 use crate::faulty_file::{FaultyFiles, LogDisk, Rng};
 use machine::DirectoryMachine;
+pub use machine::REMOVED_NODE;
 use write::Writes;
 
 /// The folder of the Raft log and the node's identity on the simulated disk.
 const CONSENSUS_FOLDER: &str = "/raft";
 /// The folder of the store on the simulated disk.
 pub const STORE_FOLDER: &str = "/directory";
-/// The gRPC port, which the simulated network ignores.
-const PORT: u16 = 7000;
+/// The gRPC port of a node that has never moved.
+pub const FIRST_PORT: u16 = 7000;
 /// The number of writing clients per node.
 const WRITERS: u64 = 2;
 /// A flawed disk starts to skip syncs after one to two times this many calls, so that the node has
@@ -54,6 +57,8 @@ pub struct SimNode {
     /// The node's index in `names`.
     pub number: usize,
     pub names: Vec<String>,
+    /// The present port of each node, shared by all.
+    pub ports: Arc<Mutex<Vec<u16>>>,
     /// Seeds all random choices on this node.
     pub seed: u64,
     pub net: Net,
@@ -85,12 +90,18 @@ pub struct SimNode {
     pub doomed: Arc<AtomicBool>,
     /// Whether the cluster was asked to remove this node.
     pub removed: AtomicBool,
+    /// Whether the node has just stopped because it noticed its removal.
+    pub saw_removal: AtomicBool,
+    /// Whether the node asks to join without a vote.
+    pub replica: AtomicBool,
     /// Whether the node's clients may write.
     pub writing: AtomicBool,
     /// The number of writes in flight.
     pub unanswered: AtomicU64,
     /// Whether a leader serves reads without a quorum round while its lease is valid.
     pub leases: bool,
+    /// Whether the nodes prove their names to each other, as they do with TLS.
+    pub authenticates: bool,
     /// The maximum pause between a client's operations.
     pub pace_ms: u64,
     /// The maximum simulated duration of a blocking call.
@@ -107,6 +118,10 @@ pub struct SimNode {
 impl SimNode {
     pub fn name(&self) -> &str {
         &self.names[self.number]
+    }
+
+    pub fn address_of(&self, number: usize) -> String {
+        format!("{}:{}", self.names[number], self.ports.lock()[number])
     }
 }
 
@@ -183,6 +198,14 @@ impl Machine for Watched {
         self.machine.has_failed()
     }
 
+    fn is_incomplete(&self) -> bool {
+        self.machine.is_incomplete()
+    }
+
+    fn has_removed(&self, name: &str) -> bool {
+        self.machine.has_removed(name)
+    }
+
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
         self.node.history.note(self.node.number, format_args!("sends a snapshot"));
         self.machine.snapshot()
@@ -223,6 +246,9 @@ impl Network for SimNetwork {
                 }
                 let to = node.names.iter().position(|name| Some(name.as_str()) == uri.host());
                 let to = to.ok_or(std::io::ErrorKind::NotFound)?;
+                if uri.port_u16() != Some(node.ports.lock()[to]) {
+                    return Err(std::io::ErrorKind::ConnectionRefused.into());
+                }
                 node.net.connect(node.number, to).await.map(TokioIo::new)
             }
         });
@@ -256,7 +282,6 @@ impl Randomness for SimRandomness {
 }
 
 fn options(node: &Arc<SimNode>, disk: &FaultyFiles, seed: u64) -> Options {
-    let address = |name: &str| format!("{name}:{PORT}");
     let (doomed, slowest_call_us, calls) = (node.clone(), node.slowest_call_us, Mutex::new(Rng::new(seed)));
     let sealed = node.clone();
     Options {
@@ -271,8 +296,11 @@ fn options(node: &Arc<SimNode>, disk: &FaultyFiles, seed: u64) -> Options {
             *sealed.disk_history.lock() = DiskHistory::Untouched;
         })),
         data_dir: CONSENSUS_FOLDER.into(),
-        advertise: address(node.name()),
-        peers: node.names.iter().map(|n| Peer { name: n.clone(), address: address(n) }).collect(),
+        advertise: node.address_of(node.number),
+        replica: node.replica.load(Ordering::Relaxed),
+        peers: (0..node.names.len())
+            .map(|n| Peer { name: node.names[n].clone(), address: node.address_of(n) })
+            .collect(),
         expect: node.names.len(),
         log: LogKind::Segmented,
         blocking: BlockingCalls::Here(Arc::new(move || Duration::from_micros(calls.lock().below(slowest_call_us)))),
@@ -308,7 +336,7 @@ pub fn restored_disk(node: &SimNode, source: &Directory, seed: u64) -> Result<Fa
     while let Some(chunk) = backup.next_chunk(1 << 20)? {
         restore.chunk(&chunk)?;
     }
-    let (address, randomness) = (format!("{}:{PORT}", node.name()), SimRandomness(Mutex::new(Rng::new(seed))));
+    let (address, randomness) = (node.address_of(node.number), SimRandomness(Mutex::new(Rng::new(seed))));
     let mut cluster = None;
     restore.finish(|index| {
         machine::applied_from_raft(cluster.insert(NewCluster::new(node.name(), &address, index, &randomness)).applied())
@@ -332,6 +360,7 @@ pub async fn run(node: Arc<SimNode>) {
         node.history.note(node.number, format_args!("ends: {why}"));
         // Only an injected disk failure or a removal may stop a node. Anything else is a bug.
         let removed = node.removed.load(Ordering::Relaxed) && why.to_string().contains("removed from its cluster");
+        node.saw_removal.store(removed, Ordering::Relaxed);
         if !disk.has_failed() && !removed {
             node.history.problem(format!("{} cannot run: {why}", node.name()));
         }
@@ -374,10 +403,18 @@ async fn live(
         let stream = node.net.accept(node.number).await;
         Some((Ok::<_, std::io::Error>(stream), node))
     });
+    let (names, authenticates) = (node.names.clone(), node.authenticates);
+    let name_sender = move |mut request: Request<()>| {
+        if authenticates {
+            let Dialler(from) = *request.extensions().get().expect("every connection names its dialler");
+            request.extensions_mut().insert(Sender(names[from].as_str().into()));
+        }
+        Ok(request)
+    };
     let failed = async { Err(cluster.failed().await.into()) };
     tokio::select! {
         biased;
-        served = server().add_routes(cluster.routes()).serve_with_incoming(incoming) => Ok(served?),
+        served = server().layer(InterceptorLayer::new(name_sender)).add_routes(cluster.routes()).serve_with_incoming(incoming) => Ok(served?),
         failed = failed => failed,
     }
 }

@@ -15,15 +15,23 @@ use crate::sim::{Flaw, node};
 impl Driver {
     /// Returns whether every acknowledged write survives on another disk if node `n` loses data
     /// now.
-    pub(super) fn may_lose_data(&mut self, n: usize) -> bool {
+    fn may_lose_data(&mut self, n: usize) -> bool {
         for other in 0..self.nodes.len() {
             self.degraded[other] = self.degraded[other] && !self.has_recovered(other);
         }
-        let others = (0..self.nodes.len()).filter(|other| *other != n && self.degraded[*other]).count();
-        others < self.nodes.len() / 2 && !self.awaits_blank(n)
+        self.others_degraded(n) < self.nodes.len() / 2 && !self.awaits_blank(n)
     }
 
-    fn awaits_blank(&self, n: usize) -> bool {
+    /// Returns whether the others can replace node `n` if it loses its whole disk now.
+    pub(super) fn may_wipe(&mut self, n: usize) -> bool {
+        self.may_lose_data(n) && (self.others_degraded(n) + 1) * 2 < self.nodes.len() && !self.is_moving(n)
+    }
+
+    fn others_degraded(&self, n: usize) -> usize {
+        (0..self.nodes.len()).filter(|other| *other != n && self.degraded[*other]).count()
+    }
+
+    pub(super) fn awaits_blank(&self, n: usize) -> bool {
         self.later.iter().any(|(_, later)| matches!(later, Later::Blank(blank) if *blank == n))
     }
 
@@ -31,9 +39,17 @@ impl Driver {
         let Some(cluster) = self.nodes[n].cluster.lock().clone() else { return false };
         let status = cluster.status();
         !self.awaits_blank(n)
+            && self.leaving_until_us[n] <= self.now_us
+            // Until a promotion is complete, the old voters still need a majority of their own.
+            && !status.joint
+            && status.members.iter().any(|member| Some(member.id) == status.node_id && member.full_voter)
             && status.abstention.is_none()
             && matches!(status.role, Role::Follower | Role::Leader)
             && cluster.applied_index() >= Some(self.history.floor())
+    }
+
+    fn restored(&self) -> Option<usize> {
+        self.nodes.iter().position(|node| node.restored.load(Ordering::Relaxed))
     }
 
     /// Takes a snapshot of a node's disk while the node runs.
@@ -78,9 +94,15 @@ impl Driver {
 
     /// Restarts a node with an empty disk under its old name.
     pub(super) fn wipe(&mut self, n: usize) {
+        // The node would join a restored one, if it happened to reach too few of the others.
+        if let Some(restored) = self.restored().filter(|restored| *restored != n) {
+            self.later.retain(|(_, later)| !matches!(later, Later::Blank(blank) if *blank == restored));
+            self.wipe(restored);
+        }
         self.replace_disk(n, FaultyFiles::default(), 100 * MS, "a new disk");
         self.replaced.emptied += 1;
         self.copies[n] = None;
+        self.has_left[n] = false;
         let node = &self.nodes[n];
         node.restored.store(false, Ordering::Relaxed);
         node.applied_index.store(0, Ordering::Relaxed);
@@ -91,7 +113,8 @@ impl Driver {
     pub(super) fn restore(&mut self, n: usize, length_us: u64) {
         let node = self.nodes[n].clone();
         let source = node.directory.lock().clone().filter(|source| source.view().settings().is_bootstrapped());
-        let Some(source) = source else { return };
+        // No other node may be empty, for the same reason as in `wipe`.
+        let Some(source) = source.filter(|_| self.others_degraded(n) == 0) else { return };
         match node::restored_disk(&node, &source, self.rng.next()) {
             Ok(disk) => self.replace_disk(n, disk, 100 * MS, "a restored backup"),
             Err(_) if node.disk.lock().has_failed() || source.damage().is_some() => return,
