@@ -84,7 +84,7 @@ pub struct Driver {
     is_outdated: Vec<bool>,
     /// An earlier state of each disk.
     copies: Vec<Option<FaultyFiles>>,
-    /// The nodes that have lost data and may not have it back yet.
+    /// The nodes that may not be voters with all data: they are new, leave, or have lost data.
     degraded: Vec<bool>,
     replaced: Replaced,
     history: Arc<History>,
@@ -103,12 +103,16 @@ impl Driver {
         let pace_ms = [50, 100, 300][rng.below(3) as usize];
         let leases = plan.flaw == Flaw::LongLease || (plan.flaw == Flaw::None && rng.below(3) == 0);
         let authenticates = plan.flaw == Flaw::None && rng.below(4) > 0;
+        let grows = plan.flaw == Flaw::None && rng.below(3) == 0;
+        let founders = if grows { 1 + rng.below(plan.nodes as u64) as usize } else { plan.nodes };
         let ports = Arc::new(Mutex::new(vec![node::FIRST_PORT; plan.nodes]));
         let nodes: Vec<Arc<SimNode>> = (0..plan.nodes)
             .map(|number| {
                 Arc::new(SimNode {
                     number,
                     names: names.clone(),
+                    founders,
+                    lists_all: AtomicBool::new(number >= founders),
                     ports: ports.clone(),
                     seed: rng.next(),
                     net: net.clone(),
@@ -158,7 +162,7 @@ impl Driver {
             leaving_until_us: vec![0; plan.nodes],
             is_outdated: vec![false; plan.nodes],
             copies: vec![None; plan.nodes],
-            degraded: vec![false; plan.nodes],
+            degraded: (0..plan.nodes).map(|n| n >= founders).collect(),
             replaced: Replaced::default(),
             nodes,
             history,

@@ -57,6 +57,10 @@ pub struct SimNode {
     /// The node's index in `names`.
     pub number: usize,
     pub names: Vec<String>,
+    /// The first so many nodes form the cluster. An operator adds the others.
+    pub founders: usize,
+    /// Whether the node's next start finds all nodes in its configuration, or only the founders.
+    pub lists_all: AtomicBool,
     /// The present port of each node, shared by all.
     pub ports: Arc<Mutex<Vec<u16>>>,
     /// Seeds all random choices on this node.
@@ -284,6 +288,7 @@ impl Randomness for SimRandomness {
 fn options(node: &Arc<SimNode>, disk: &FaultyFiles, seed: u64) -> Options {
     let (doomed, slowest_call_us, calls) = (node.clone(), node.slowest_call_us, Mutex::new(Rng::new(seed)));
     let sealed = node.clone();
+    let listed = if node.lists_all.load(Ordering::Relaxed) { node.names.len() } else { node.founders };
     Options {
         name: node.name().to_owned(),
         disk_history: match node.flaw {
@@ -298,10 +303,8 @@ fn options(node: &Arc<SimNode>, disk: &FaultyFiles, seed: u64) -> Options {
         data_dir: CONSENSUS_FOLDER.into(),
         advertise: node.address_of(node.number),
         replica: node.replica.load(Ordering::Relaxed),
-        peers: (0..node.names.len())
-            .map(|n| Peer { name: node.names[n].clone(), address: node.address_of(n) })
-            .collect(),
-        expect: node.names.len(),
+        peers: (0..listed).map(|n| Peer { name: node.names[n].clone(), address: node.address_of(n) }).collect(),
+        expect: node.founders,
         log: LogKind::Segmented,
         blocking: BlockingCalls::Here(Arc::new(move || Duration::from_micros(calls.lock().below(slowest_call_us)))),
         // Small segments force rotation and purging, so a node that was down needs a snapshot.

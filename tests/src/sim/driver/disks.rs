@@ -54,6 +54,11 @@ impl Driver {
 
     /// Takes a snapshot of a node's disk while the node runs.
     pub(super) fn copy_disk(&mut self, n: usize) {
+        // A sole voter waits for nobody, so operators must never bring back such a copy.
+        let members = self.nodes[n].cluster.lock().as_ref().map(|cluster| cluster.status().members);
+        if members.unwrap_or_default().iter().filter(|member| member.full_voter).count() < 2 {
+            return;
+        }
         self.copies[n] = Some(self.nodes[n].disk.lock().crash(self.rng.next()));
     }
 
@@ -105,6 +110,8 @@ impl Driver {
         self.has_left[n] = false;
         let node = &self.nodes[n];
         node.restored.store(false, Ordering::Relaxed);
+        // Otherwise the founders might form a second cluster.
+        node.lists_all.store(true, Ordering::Relaxed);
         node.applied_index.store(0, Ordering::Relaxed);
         node.owed_index.store(0, Ordering::Relaxed);
     }

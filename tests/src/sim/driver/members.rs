@@ -51,7 +51,7 @@ impl Driver {
         }
     }
 
-    /// Now and then, adds an empty node whose name is barred, as `bindery member add` does.
+    /// Now and then, runs `bindery member add` for the empty nodes that cannot join on their own.
     pub(super) fn readmit(&mut self) {
         if self.now_us % READMIT_INTERVAL_US >= self.tick_us {
             return;
@@ -63,8 +63,11 @@ impl Driver {
             }
             let (name, address) = (node.name().to_owned(), node.address_of(node.number));
             let replica = node.replica.load(Ordering::Relaxed);
+            let is_unlisted = node.number >= node.founders;
             self.ask(via, |cluster, deadline| async move {
-                if cluster.has_removed(&name) && cluster.add_member(&name, &address, replica, deadline).await.is_ok() {
+                let is_barred = cluster.has_removed(&name);
+                let is_needed = is_barred || is_unlisted;
+                if is_needed && cluster.add_member(&name, &address, replica, deadline).await.is_ok() && is_barred {
                     bar(&cluster, &name, false, deadline).await;
                 }
             });
@@ -89,6 +92,7 @@ impl Driver {
         self.history.note(n, format_args!("moves"));
         self.nodes[n].ports.lock()[n] += 1;
         self.is_outdated.fill(true);
+        self.nodes.iter().for_each(|node| node.lists_all.store(true, Ordering::Relaxed));
     }
 
     /// Returns whether a node may still look for node `n` at an earlier address.
