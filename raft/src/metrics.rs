@@ -29,6 +29,11 @@ pub(crate) fn matched_index(metrics: &Metrics, id: u64) -> Option<u64> {
     metrics.replication.as_ref()?.get(&id)?.map(|entry| entry.index)
 }
 
+/// Returns whether the membership in effect is committed. Until then, another leader may drop it.
+pub(crate) fn is_membership_committed(metrics: &Metrics) -> bool {
+    metrics.membership_config.log_id().map(|id| id.index) <= metrics.local_committed.map(|id| id.index)
+}
+
 /// Returns whether the leader has had `contact` with a quorum within `age`. openraft keeps a
 /// leader that has lost its quorum, although it can commit nothing.
 pub(crate) fn hears_quorum(metrics: &Metrics, age: Duration, contact: impl Fn(u64) -> Option<Duration>) -> bool {

@@ -9,7 +9,7 @@ use tokio::time::{Duration, Instant};
 use crate::codec::{MAX_MEMBERS, MAX_NAME_BYTES};
 use crate::data_dir::plan::MAX_FOUNDERS;
 use crate::joint::Step;
-use crate::metrics::{Metrics, last_contact, leader_id, matched_index};
+use crate::metrics::{Metrics, is_membership_committed, last_contact, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 use crate::types::Member;
@@ -101,6 +101,7 @@ impl Inner {
         let same_name = membership.nodes().find(|(_, m)| m.name == member.name);
         if let Some((&id, known)) = same_name {
             if known.incarnation == member.incarnation {
+                self.confirm_membership(running, &metrics).await?;
                 // The node's own idea of its address must not replace one that works.
                 if known.address != member.address && (by_admin || self.find(known, &known.address).await.is_none()) {
                     let nodes = BTreeMap::from([(id, Member { address: member.address, ..known.clone() })]);
@@ -159,6 +160,20 @@ impl Inner {
         }
         let rest = metrics.membership_config.membership().voter_ids().filter(|id| *id != old).collect();
         self.await_majority(running, &rest).await
+    }
+
+    /// Waits until the membership in `metrics` is committed. A repeated request must do so before
+    /// it succeeds, because it may have found only what its first attempt appended.
+    pub(super) async fn confirm_membership(&self, running: &Running, metrics: &Metrics) -> Result<(), String> {
+        if is_membership_committed(metrics) {
+            return Ok(());
+        }
+        let blank = running.raft.write_blank().await.map_err(|e| e.to_string())?;
+        // In another term, the blank entry may follow another log.
+        if blank.log_id.leader_id != metrics.vote.leader_id {
+            return Err("the leader has changed; try again".into());
+        }
+        Ok(())
     }
 
     /// Commits a membership change.

@@ -228,14 +228,13 @@ impl Inner {
         let Some((&id, known)) = membership.nodes().find(|(_, m)| m.name == name) else {
             return Outcome::Refused(format!("{name:?} is not a member"));
         };
-        if !known.replica {
-            return Outcome::Done(id);
-        }
-        let nodes = BTreeMap::from([(id, Member { replica: false, ..known.clone() })]);
-        match self.change(running, ChangeMembers::SetNodes(nodes)).await {
-            Ok(()) => Outcome::Done(id),
-            Err(why) => Outcome::Unknown(why),
-        }
+        let promoted = if known.replica {
+            let nodes = BTreeMap::from([(id, Member { replica: false, ..known.clone() })]);
+            self.change(running, ChangeMembers::SetNodes(nodes)).await
+        } else {
+            self.confirm_membership(running, &metrics).await
+        };
+        promoted.map_or_else(Outcome::Unknown, |()| Outcome::Done(id))
     }
 
     /// Changes a member's address. The request must carry the member's incarnation.

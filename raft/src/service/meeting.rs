@@ -11,7 +11,7 @@ use wire::join_reply::{Admitted, Result as Joined};
 
 use crate::codec::{member_from_wire, need};
 use crate::data_dir::plan::Plan;
-use crate::metrics::{hears_quorum, last_contact};
+use crate::metrics::{hears_quorum, is_membership_committed, last_contact};
 use crate::network::Sender;
 use crate::state::inner::Inner;
 use crate::state::leader::Leader;
@@ -29,10 +29,8 @@ impl Inner {
         // Require recent contact with a quorum, because a deposed leader may not know the newest
         // members.
         let max_age = Duration::from_millis(self.options.election_ms.1);
-        let stored = &metrics.membership_config;
-        let is_committed = stored.log_id().map(|id| id.index) <= metrics.local_committed.map(|id| id.index);
-        let mut members = stored.membership().nodes();
-        is_committed
+        let mut members = metrics.membership_config.membership().nodes();
+        is_membership_committed(&metrics)
             && hears_quorum(&metrics, max_age, |id| last_contact(&metrics, id))
             && members.all(|(_, member)| member.incarnation[..] != *incarnation)
     }

@@ -121,6 +121,33 @@ async fn a_removal_that_would_lose_the_quorum_is_refused() {
     nodes.write(0, "c=1").await;
 }
 
+/// The leader finds what the first attempt appended, but the next leader may drop that. A node that
+/// was told of its admission would then take itself for removed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeated_change_succeeds_only_once_it_is_committed() {
+    let mut nodes = Nodes::new(3, |options| options.expect = 2);
+    nodes.nodes[2].options.replica = true;
+    nodes.start_all().await;
+    nodes.all_members().await;
+    nodes.write(2, "a=1").await;
+    let leader = nodes.leader().await;
+    nodes.nodes[1 - leader].kill().await;
+
+    let (address, briefly) = (nodes.nodes[2].address.to_string(), || Instant::now() + Duration::from_secs(1));
+    for _ in 0..2 {
+        let promoted = nodes.cluster(leader).promote_member("n3", briefly()).await;
+        assert!(matches!(promoted, Err(ChangeError::Unknown { .. })), "{promoted:?}");
+    }
+    let added = nodes.cluster(leader).add_member("n3", &address, false, briefly()).await;
+    assert!(added.is_err(), "{added:?}");
+
+    nodes.nodes[1 - leader].start().await;
+    nodes.write(leader, "b=1").await;
+    let leader = nodes.leader().await;
+    let id = nodes.cluster(leader).promote_member("n3", soon()).await.unwrap();
+    assert_eq!(nodes.cluster(leader).add_member("n3", &address, false, soon()).await.unwrap(), id);
+}
+
 /// Writes would wait for such a voter, and it would seem safe to remove the node with the data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_that_lacks_data_is_not_promoted() {
