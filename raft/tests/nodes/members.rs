@@ -121,8 +121,8 @@ async fn a_removal_that_would_lose_the_quorum_is_refused() {
     nodes.write(0, "c=1").await;
 }
 
-/// The leader finds what the first attempt appended, but the next leader may drop that. A node that
-/// was told of its admission would then take itself for removed.
+/// The leader finds what the first attempt appended, but the next leader may drop that. A node
+/// that was told of its admission would then take itself for removed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_repeated_change_succeeds_only_once_it_is_committed() {
     let mut nodes = Nodes::new(3, |options| options.expect = 2);
@@ -196,6 +196,26 @@ async fn a_removed_member_comes_back_only_with_an_empty_directory() {
     nodes.nodes[2].wipe();
     nodes.nodes[2].start().await;
     barrier(nodes.cluster(2), soon()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_member_finds_out_from_a_leader_that_it_never_knew() {
+    let mut nodes = Nodes::new(4, |options| options.expect = 3);
+    nodes.nodes[0].options.peers.pop();
+    for node in &mut nodes.nodes[..3] {
+        node.start().await;
+    }
+    nodes.write(0, "a=1").await;
+    nodes.nodes[0].stop().await;
+    nodes.write(1, "b=1").await;
+    nodes.cluster(1).remove_member("n1", soon()).await.unwrap();
+    nodes.nodes[3].start().await;
+    let votes = |nodes: &Nodes| nodes.cluster(1).status().members.iter().any(|m| m.name == "n4" && m.full_voter);
+    nodes.until("n4 votes", votes).await;
+    nodes.cluster(1).transfer_leader(Some("n4"), soon()).await.unwrap();
+    nodes.nodes[0].start().await;
+    let ended = tokio::time::timeout(Duration::from_secs(30), nodes.cluster(0).failed()).await.expect("it finds out");
+    assert!(ended.contains("was removed"), "{ended}");
 }
 
 /// Both would vote under one id. The copy stops, and the original keeps running.
