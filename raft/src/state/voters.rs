@@ -1,6 +1,7 @@
 //! Polls the other voters for their time, disk space status and vote.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use bindery_proto::raft as wire;
 use futures_util::future::{Either, select};
@@ -35,15 +36,17 @@ impl Inner {
         let needed = membership.voter_ids().count() / 2;
         let mut others: Vec<u64> = membership.voter_ids().filter(|id| *id != running.id).collect();
         others.sort_by_key(|id| last_contact(&metrics, *id).unwrap_or(Duration::MAX));
-        let others = others.into_iter().filter_map(|id| Some((id, membership.get_node(&id)?.clone())));
         let asked: FuturesUnordered<_> = (1_usize..)
             .zip(others)
-            .map(|(count, (id, member))| async move {
+            .map(|(count, id)| {
+                let stored = Arc::clone(&metrics.membership_config);
                 let pause = stagger * count.saturating_sub(needed) as u32;
-                if !pause.is_zero() {
-                    tokio::time::sleep(pause).await;
+                async move {
+                    if !pause.is_zero() {
+                        tokio::time::sleep(pause).await;
+                    }
+                    self.ask_voter(running, id, stored.membership().get_node(&id)?).await
                 }
-                self.ask_voter(running, id, &member).await
             })
             .collect();
         asked.filter_map(std::future::ready)
