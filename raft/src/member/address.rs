@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bindery_proto::raft as wire;
 use bindery_proto::raft::change_reply::Result as Outcome;
-use futures_util::future::join_all;
 use tokio::time::Duration;
 
 use super::upkeep::{CHANGE_TIMEOUT, POLL_INTERVAL};
@@ -63,19 +62,13 @@ impl Inner {
             return Some(self.readdress_here(running, member).await);
         }
         // The leader may be unable to reach this node, so ask the others who leads.
-        let stored = running.metrics().membership_config;
-        let others = stored.membership().nodes().filter(|(id, _)| **id != running.id).map(|(_, other)| &other.address);
-        let asked =
-            join_all(others.chain(self.others().map(|peer| &peer.address)).map(|address| self.ask(address))).await;
-        let mut known = asked.into_iter().flatten().map(|hello| hello.leader_address);
-        // The others may not know yet that this node has stepped down.
-        let address = known.find(|address| !address.is_empty() && *address != self.options.advertise)?;
-        let leader = self.ask(&address).await.ok()?.node_id;
+        let answers = self.ask_around(running).await;
+        let (address, leader) = answers.iter().find(|(address, hello)| hello.leader_address == **address)?;
         let request = wire::ChangeRequest {
             change: Some(wire::change_request::Change::Readdress(member_to_wire(&member))),
             timeout_ms: u64::try_from(CHANGE_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
         };
-        let mut client = self.peer(&address).ok()?;
-        client.change(running.envelope(leader).wrap(request)).await.ok()?.into_inner().result
+        let mut client = self.peer(address).ok()?;
+        client.change(running.envelope(leader.node_id).wrap(request)).await.ok()?.into_inner().result
     }
 }

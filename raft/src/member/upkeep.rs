@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bindery_proto::raft::HelloReply;
 use futures_util::future::join_all;
 use openraft::ChangeMembers;
 use tokio::time::{Duration, Instant};
@@ -155,22 +154,7 @@ impl Inner {
     /// Asks the other nodes whether this node was removed. The leader does not notify a removed
     /// member, but simply stops contacting it.
     async fn is_removed(&self, running: &Running) -> bool {
-        let metrics = running.metrics();
-        let members = metrics.membership_config.membership().nodes().filter(|(id, _)| **id != running.id);
-        let addresses: BTreeSet<&String> =
-            members.map(|(_, member)| &member.address).chain(self.others().map(|peer| &peer.address)).collect();
-        let answers = self.ask_cluster(running, addresses.iter().copied()).await;
-        // Only the leader can tell, and it may have joined after this node left.
-        let named = answers.iter().map(|hello| &hello.leader_address);
-        let unasked: BTreeSet<&String> = named.filter(|at| !at.is_empty() && !addresses.contains(at)).collect();
-        let leaders = self.ask_cluster(running, unasked.into_iter()).await;
-        answers.iter().chain(&leaders).any(|hello| hello.removed)
-    }
-
-    /// Returns the answers of those nodes at `addresses` that belong to this cluster.
-    async fn ask_cluster(&self, running: &Running, addresses: impl Iterator<Item = &String>) -> Vec<HelloReply> {
-        let asked = join_all(addresses.map(|address| self.ask(address))).await;
-        asked.into_iter().flatten().filter(|hello| hello.cluster_id == running.cluster_id[..]).collect()
+        self.ask_around(running).await.values().any(|hello| hello.removed)
     }
 
     /// Stops this node and prevents it from starting again.

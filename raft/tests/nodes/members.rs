@@ -100,6 +100,25 @@ async fn a_member_that_has_moved_is_reached_by_every_leader() {
     assert_eq!(nodes.nodes[moves].machine.content().values.len(), 4);
 }
 
+/// The first member that the moved node asks has founded a cluster of its own, and leads it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_has_moved_ignores_the_leader_of_another_cluster() {
+    let mut nodes = Nodes::formed(5, |_| {}).await;
+    nodes.write(4, "a=1").await;
+    let stray = &mut nodes.nodes[0];
+    stray.stop().await;
+    stray.wipe();
+    stray.options.peers.truncate(1);
+    stray.options.expect = 1;
+    stray.start().await;
+    nodes.write(0, "stray=1").await;
+    nodes.nodes[4].stop().await;
+    nodes.write(1, "b=1").await;
+    nodes.nodes[4].move_away();
+    nodes.nodes[4].start().await;
+    nodes.until("the leader reaches n5", |nodes| nodes.nodes[4].machine.get("b").is_some()).await;
+}
+
 /// The new membership would take effect immediately, and could be neither completed nor undone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removal_that_would_lose_the_quorum_is_refused() {
