@@ -234,6 +234,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         met_stranger: AtomicBool::new(false),
         has_seen_leader: AtomicBool::new(false),
         leader_silent: AtomicBool::new(false),
+        leader_heard_us: AtomicU64::new(inner.clock.monotonic_us()),
         started_us: inner.clock.monotonic_us(),
     });
     barrier::spawn(inner, &running, waiting);

@@ -42,11 +42,11 @@ struct LeaderState {
 }
 
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
-    let weak_running = Arc::downgrade(running);
+    let (weak_running, clock) = (Arc::downgrade(running), inner.clock.clone());
     // This needs its own task, because the other work can take seconds.
     inner.spawn(async move {
         while let Some(running) = weak_running.upgrade() {
-            running.listen_for_leader().await;
+            running.listen_for_leader(&*clock).await;
             drop(running);
             tokio::time::sleep(POLL_INTERVAL).await;
         }

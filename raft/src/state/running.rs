@@ -59,6 +59,8 @@ pub(crate) struct Running {
     pub has_seen_leader: AtomicBool,
     /// The last known leader has been silent for longer than [`Running::contact_timeout`].
     pub leader_silent: AtomicBool,
+    /// When this node last had a leader, or else started, on [`Clock::monotonic_us`].
+    pub leader_heard_us: AtomicU64,
     /// The start time, on [`Clock::monotonic_us`].
     pub started_us: u64,
 }
@@ -74,14 +76,17 @@ impl Running {
         Duration::from_millis(2 * self.raft.config().election_timeout_max)
     }
 
-    /// Updates [`Running::leader_silent`]. openraft keeps reporting the old leader for as long as
-    /// no other can be elected.
-    pub async fn listen_for_leader(&self) {
+    /// Updates [`Running::leader_silent`] and [`Running::leader_heard_us`]. openraft keeps reporting
+    /// the old leader for as long as no other can be elected.
+    pub async fn listen_for_leader(&self, clock: &dyn Clock) {
         let heard = self.vote().await.and_then(|(_, heard_ago)| heard_ago);
         // A leader receives no heartbeats.
         let follows = self.raft.metrics().borrow_watched().state != ServerState::Leader;
         let silent = follows && heard.is_some_and(|ago| ago > self.contact_timeout());
         self.leader_silent.store(silent, Ordering::Relaxed);
+        if !follows || (heard.is_some() && !silent) {
+            self.leader_heard_us.store(clock.monotonic_us(), Ordering::Relaxed);
+        }
     }
 
     /// Returns the configured name of member `id`.

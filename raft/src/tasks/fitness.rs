@@ -20,8 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LATE_POLLS: u32 = 8;
 /// The interval between attempts to transfer leadership.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How long after its start an unfit node leaves the first election to the others.
-const FIRST_ELECTION_US: u64 = 5_000_000;
+/// How long an unfit node without a leader leaves the election to the others.
+const HEAD_START_US: u64 = 5_000_000;
 
 /// Detects that the local disk lags behind the followers' disks.
 #[derive(Default)]
@@ -100,10 +100,10 @@ impl Inner {
     pub(super) fn may_campaign(&self, running: &Running) -> bool {
         // An unfit node can usually rely on a fit one being elected.
         let is_fit = !running.clocks.status().is_some_and(|status| status.is_off()) && !self.machine.is_incomplete();
-        // But nodes that restart together only elect the one with the newest log. That node must
-        // lead once even if it is unfit, and then transfers leadership.
-        let age_us = self.clock.monotonic_us().saturating_sub(running.started_us);
-        let is_awaited = age_us > FIRST_ELECTION_US && !running.has_seen_leader.load(Ordering::Relaxed);
+        // But a bare majority, or nodes that restart together, only elect the one with the newest
+        // log. That node must lead once even if it is unfit, and then transfers leadership.
+        let leaderless_us = self.clock.monotonic_us().saturating_sub(running.leader_heard_us.load(Ordering::Relaxed));
+        let is_awaited = leaderless_us > HEAD_START_US;
         (is_fit || is_awaited) && running.freshness.has_caught_up() && !self.has_just_started(running)
     }
 }

@@ -90,7 +90,7 @@ impl Inner {
         // A command sent to a silent leader would only turn "not applied" into "outcome unknown".
         if running.leader_silent.load(Ordering::Relaxed) {
             // The flag may be older than the latest election.
-            let _ = tokio::time::timeout(LEADER_POLL_INTERVAL, running.listen_for_leader()).await;
+            let _ = tokio::time::timeout(LEADER_POLL_INTERVAL, running.listen_for_leader(&*self.clock)).await;
             if running.leader_silent.load(Ordering::Relaxed) {
                 return Attempt::NotApplied("no leader".into());
             }

@@ -65,6 +65,24 @@ async fn a_tie_between_two_clocks_waits_for_the_third_but_not_forever() {
     nodes.write(wrong, "a=1").await;
 }
 
+/// The unfit node refuses the other survivor, whose log is shorter.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unfit_node_with_the_newest_log_leads_until_another_can() {
+    let mut nodes = Nodes::formed(3, |_| {}).await;
+    let leader = nodes.leader().await;
+    let (unfit, behind) = ((leader + 1) % 3, (leader + 2) % 3);
+    nodes.nodes[behind].kill().await;
+    nodes.write(leader, "a=1").await;
+    nodes.nodes[unfit].machine.set_incomplete(true);
+    // The node checks its fitness four times a second.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    nodes.nodes[leader].kill().await;
+    nodes.nodes[behind].start().await;
+    nodes.until("the fit node leads", |nodes| nodes.cluster(behind).status().role == Role::Leader).await;
+    nodes.write(behind, "b=1").await;
+    assert_eq!(nodes.nodes[behind].machine.content().values.len(), 2);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_comes_back_does_not_disturb_the_leader() {
     // Use long timeouts, so that a leader on a busy host does not look dead.
