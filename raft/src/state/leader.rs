@@ -34,7 +34,9 @@ impl Running {
     /// Returns whether this node leads, or hears from a leader.
     pub fn hears_leader(&self) -> bool {
         let is_reached = self.has_seen_leader.load(Ordering::Relaxed) && !self.leader_silent.load(Ordering::Relaxed);
-        is_reached || self.leader() == Leader::Me
+        // A vote for a mere candidate has no leader that could count as silent.
+        let follows = self.raft.metrics().borrow_watched().current_leader.is_some();
+        (is_reached && follows) || self.leader() == Leader::Me
     }
 
     /// Returns the best next leader: the most up-to-date voter, preferring those with a correct
