@@ -108,6 +108,23 @@ fn two_of_five_cut_off_refuse_writes_and_strict_reads() {
     });
 }
 
+/// The others need the vote of that follower, which refuses them while it hears the leader.
+#[test]
+fn a_leader_that_reaches_only_one_follower_lets_the_others_elect() {
+    apart("a_leader_that_reaches_only_one_follower_lets_the_others_elect", 4, |mut cluster| {
+        let clients = Clients::start(&cluster, WORK);
+        clients.wait_for_writes(100, RECOVERY_TIMEOUT);
+        let leader = cluster.leader();
+        for other in [(leader + 1) % 4, (leader + 2) % 4] {
+            machines(&cluster).cut_one_way(leader, other);
+            machines(&cluster).cut_one_way(other, leader);
+        }
+        println!("writes again after {:?}", clients.wait_for_writes(100, RECOVERY_TIMEOUT));
+        machines(&cluster).mend();
+        clients.settle(&mut cluster);
+    });
+}
+
 /// Returns a node's own status.
 fn status(cluster: &ProcessCluster, node: usize) -> serde_json::Value {
     let text = cluster.nodes[node].admin_ok(&["status", "--local", "-o", "json"]);

@@ -19,7 +19,7 @@ use crate::errands::Shortcut;
 use crate::error::StartError;
 use crate::freshness::Freshness;
 use crate::machine::Machine;
-use crate::member::{address, form, roll_call, upkeep};
+use crate::member::{address, form, quiet, roll_call, upkeep};
 use crate::network::Network;
 use crate::options::Options;
 use crate::read::barrier;
@@ -245,6 +245,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     fitness::spawn(inner, &running);
     catch_up::spawn(inner, &running);
     roll_call::spawn(inner, &running, wanted_roll_calls);
+    quiet::spawn(inner, &running);
     address::spawn(inner, &running);
     upkeep::spawn(inner, &running);
     tracing::info!(name = inner.options.name, id = running.id, "member");

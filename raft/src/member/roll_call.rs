@@ -29,7 +29,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, mut wanted: mpsc
 
 impl Inner {
     /// Waits until a majority of each voter set has answered. Returns `false` without voters.
-    async fn roll_call(&self, running: &Running) -> bool {
+    pub(super) async fn roll_call(&self, running: &Running) -> bool {
         let stored = running.metrics().membership_config;
         let membership = stored.membership();
         let mut answers = FuturesUnordered::new();
