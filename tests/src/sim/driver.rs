@@ -3,13 +3,14 @@
 mod disks;
 mod links;
 mod members;
+mod outage;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use bindery_raft::{Cluster, DiskHistory};
+use bindery_raft::{Cluster, ClusterStatus, DiskHistory};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -31,8 +32,12 @@ const CUT_OFF: u64 = 4;
 const LATE_ANSWERS: u64 = 5;
 /// The fault that leaves a stale node and the nodes that missed its last writes as a majority.
 const OUTVOTE: u64 = 16;
+/// The fault that sets one clock so far off that its node must not lead.
+const WRONG_CLOCK: u64 = 28;
 /// The number of fault kinds. Runs with a flaw use only those below [`OUTVOTE`].
-const FAULT_KINDS: u64 = 28;
+const FAULT_KINDS: u64 = 29;
+/// Half the runs use at most this many kinds.
+const FEW_KINDS: usize = 4;
 /// After this long without a response, a leader has timed out and sent a new request.
 const LEADER_RETRY_US: u64 = 2000 * MS;
 /// A cluster without faults must respond and converge within this time. It allows for two
@@ -41,6 +46,8 @@ const LIVENESS: Duration = Duration::from_secs(15);
 /// The maximum offset of a node's wall clock. `DRIFT_PPM` is the maximum drift of its timers.
 const CLOCK_ERROR_US: u64 = 2_000_000;
 const DRIFT_PPM: u64 = 200;
+/// The offset for [`WRONG_CLOCK`].
+const WRONG_CLOCK_US: i64 = 20_000_000;
 /// The drift for [`Flaw::LongLease`]. On all nodes but one, a lease expires five times too fast.
 const FAST_CLOCK_PPM: i64 = 4_000_000;
 
@@ -75,15 +82,17 @@ pub struct Driver {
     restart_at: Vec<u64>,
     paused_until: Vec<u64>,
     later: Vec<(u64, Later)>,
+    /// The links that stay cut during an outage.
+    severed: Vec<(usize, usize)>,
     is_healing: bool,
-    /// The nodes that have noticed their removal, and still have their old disk.
-    has_left: Vec<bool>,
     /// Until then, a request to remove the node may still take effect.
     leaving_until_us: Vec<u64>,
     /// For each node, whether another has moved since it read its configuration.
     is_outdated: Vec<bool>,
-    /// An earlier state of each disk.
-    copies: Vec<Option<FaultyFiles>>,
+    /// An earlier state of each disk, with the number of voters at that time.
+    copies: Vec<Option<(FaultyFiles, usize)>>,
+    /// The number of voters that a rolled-back node knows, until it has recovered.
+    recalled_voters: Vec<Option<usize>>,
     /// The nodes that may not be voters with all data: they are new, leave, or have lost data.
     degraded: Vec<bool>,
     replaced: Replaced,
@@ -130,7 +139,7 @@ impl Driver {
                     ahead_us: AtomicI64::new(rng.below(CLOCK_ERROR_US) as i64),
                     doomed: Arc::new(AtomicBool::new(false)),
                     removed: AtomicBool::new(false),
-                    saw_removal: AtomicBool::new(false),
+                    has_left: AtomicBool::new(false),
                     replica: AtomicBool::new(false),
                     writing: AtomicBool::new(true),
                     unanswered: AtomicU64::new(0),
@@ -157,11 +166,12 @@ impl Driver {
             restart_at,
             paused_until: vec![0; plan.nodes],
             later: Vec::new(),
+            severed: Vec::new(),
             is_healing: false,
-            has_left: vec![false; plan.nodes],
             leaving_until_us: vec![0; plan.nodes],
             is_outdated: vec![false; plan.nodes],
             copies: vec![None; plan.nodes],
+            recalled_voters: vec![None; plan.nodes],
             degraded: (0..plan.nodes).map(|n| n >= founders).collect(),
             replaced: Replaced::default(),
             nodes,
@@ -185,14 +195,20 @@ impl Driver {
     fn live(&mut self) -> Result<(), String> {
         self.wait("the cluster serves", |d| d.history.counts().0 >= 10)?;
         (0..self.nodes.len()).for_each(|n| self.copy_disk(n));
+        let kinds = self.fault_kinds();
+        let longest_pause_ms = if self.plan.flaw == Flaw::None && self.rng.below(3) == 0 { 300 } else { 1500 };
         for _ in 0..self.plan.faults {
             let copied = self.some_node();
             self.copy_disk(copied);
-            self.fault();
-            let pause = 100 + self.rng.below(1400);
+            let kind = self.one_of(&kinds);
+            self.fault(kind);
+            let pause = longest_pause_ms / 15 + self.rng.below(longest_pause_ms * 14 / 15);
             self.pass(Duration::from_millis(pause))?;
         }
         self.heal()?;
+        if self.plan.flaw == Flaw::None && self.rng.below(2) == 0 {
+            self.outlive_minority()?;
+        }
         // Cut the power everywhere to prove that the data is on disk.
         for n in 0..self.nodes.len() {
             self.end(n, 100 * MS, true);
@@ -302,15 +318,30 @@ impl Driver {
         self.rng.below(self.nodes.len() as u64) as usize
     }
 
-    fn fault(&mut self) {
-        let length = (100 + self.rng.below(2000)) * MS;
-        let kind = match self.plan.flaw {
-            Flaw::None => self.rng.below(FAULT_KINDS),
+    fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.rng.below(choices.len() as u64) as usize]
+    }
+
+    /// Returns the status of node `n`, if it runs.
+    fn status(&self, n: usize) -> Option<ClusterStatus> {
+        self.nodes[n].cluster.lock().as_ref().map(Cluster::status)
+    }
+
+    /// Returns the kinds of fault that this run draws from.
+    fn fault_kinds(&mut self) -> Vec<u64> {
+        match self.plan.flaw {
+            // Some bugs need the same few faults again and again, which a full mix rarely gives.
+            Flaw::None if self.rng.below(2) == 0 => (0..FEW_KINDS).map(|_| self.rng.below(FAULT_KINDS)).collect(),
+            Flaw::None => (0..FAULT_KINDS).collect(),
             // A lease matters only to a leader that is cut off.
-            Flaw::LongLease => CUT_OFF,
-            Flaw::TrustedDisk => OUTVOTE,
-            _ => self.rng.below(OUTVOTE),
-        };
+            Flaw::LongLease => vec![CUT_OFF],
+            Flaw::TrustedDisk => vec![OUTVOTE],
+            _ => (0..OUTVOTE).collect(),
+        }
+    }
+
+    fn fault(&mut self, kind: u64) {
+        let length = (100 + self.rng.below(2000)) * MS;
         let n = match kind {
             CUT_OFF | LATE_ANSWERS => self.leader(),
             _ if self.rng.below(2) == 0 => self.leader(),
@@ -381,13 +412,8 @@ impl Driver {
             }
             12 if may_wipe => self.wipe(n),
             13 if may_wipe => {
-                self.degraded[n] = true;
                 self.history.note(n, format_args!("is removed"));
-                self.nodes[n].removed.store(true, Ordering::Relaxed);
-                let name = self.nodes[n].name().to_owned();
-                self.ask(others[0], |cluster, deadline| async move {
-                    let _ = cluster.remove_member(&name, deadline).await;
-                });
+                self.remove(n, others[0], false);
                 self.later.push((self.now_us + length, Later::Blank(n)));
             }
             14 => {
@@ -405,6 +431,7 @@ impl Driver {
             24 | 25 => self.retire(n, other),
             26 => self.relocate(n, length),
             27 => (0..self.nodes.len()).for_each(|n| self.relocate(n, length)),
+            WRONG_CLOCK => self.set_wrong_clock(n),
             _ => {
                 self.history.note(n, format_args!("has bad connections"));
                 let (least, most) = self.latency_us;
@@ -415,6 +442,14 @@ impl Driver {
                 self.later.push((self.now_us + length, Later::MendQuality));
             }
         }
+    }
+
+    /// Nothing heals this fault. The other clocks are set right, so that they remain a majority.
+    fn set_wrong_clock(&mut self, n: usize) {
+        self.history.note(n, format_args!("has a wrong clock"));
+        self.nodes.iter().for_each(|node| node.ahead_us.store(0, Ordering::Relaxed));
+        let ahead_us = if self.rng.below(2) == 0 { WRONG_CLOCK_US } else { -WRONG_CLOCK_US };
+        self.nodes[n].ahead_us.store(ahead_us, Ordering::Relaxed);
     }
 
     fn cut(&mut self, from: usize, to: usize, length: u64) {
@@ -431,7 +466,7 @@ impl Driver {
                 Later::Mend(from, to) => {
                     // An overlapping fault may keep the link down.
                     let same = |later: &Later| matches!(later, Later::Mend(f, t) if (*f, *t) == (from, to));
-                    if !self.later.iter().any(|(_, later)| same(later)) {
+                    if !self.later.iter().any(|(_, later)| same(later)) && !self.severed.contains(&(from, to)) {
                         self.net.cut(from, to, false);
                     }
                 }
@@ -458,13 +493,18 @@ impl Driver {
         }
     }
 
+    /// Drops the faults that are still planned, and ends those that have a time limit.
+    fn mend(&mut self) {
+        self.later.retain(|(_, later)| !matches!(later, Later::Cut(..) | Later::RollBack(_) | Later::Crash(..)));
+        self.end_due(u64::MAX);
+        self.paused_until.fill(0);
+    }
+
     /// Ends all faults, and checks that the nodes restart, accept writes and converge.
     fn heal(&mut self) -> Result<(), String> {
-        self.later.retain(|(_, later)| !matches!(later, Later::Cut(..) | Later::RollBack(_) | Later::Crash(..)));
         self.is_healing = true;
-        self.end_due(u64::MAX);
+        self.mend();
         self.reconfigure();
-        self.paused_until.fill(0);
         for n in 0..self.nodes.len() {
             // A transient disk failure clears by itself. A permanent one needs a restart.
             if self.nodes[n].disk.lock().fails_for_ever() {

@@ -94,8 +94,8 @@ pub struct SimNode {
     pub doomed: Arc<AtomicBool>,
     /// Whether the cluster was asked to remove this node.
     pub removed: AtomicBool,
-    /// Whether the node has just stopped because it noticed its removal.
-    pub saw_removal: AtomicBool,
+    /// Whether the node has noticed its removal, and still has its old disk.
+    pub has_left: AtomicBool,
     /// Whether the node asks to join without a vote.
     pub replica: AtomicBool,
     /// Whether the node's clients may write.
@@ -363,7 +363,7 @@ pub async fn run(node: Arc<SimNode>) {
         node.history.note(node.number, format_args!("ends: {why}"));
         // Only an injected disk failure or a removal may stop a node. Anything else is a bug.
         let removed = node.removed.load(Ordering::Relaxed) && why.to_string().contains("removed from its cluster");
-        node.saw_removal.store(removed, Ordering::Relaxed);
+        node.has_left.fetch_or(removed, Ordering::Relaxed);
         if !disk.has_failed() && !removed {
             node.history.problem(format!("{} cannot run: {why}", node.name()));
         }

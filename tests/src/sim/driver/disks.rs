@@ -17,9 +17,13 @@ impl Driver {
     /// now.
     fn may_lose_data(&mut self, n: usize) -> bool {
         for other in 0..self.nodes.len() {
-            self.degraded[other] = self.degraded[other] && !self.has_recovered(other);
+            if self.degraded[other] && self.has_recovered(other) {
+                (self.degraded[other], self.recalled_voters[other]) = (false, None);
+            }
         }
-        self.others_degraded(n) < self.nodes.len() / 2 && !self.awaits_blank(n)
+        // A rolled-back node consults only the voters that it knows, so most of them must remember.
+        let voters = self.recalled_voters.iter().flatten().copied().min().unwrap_or(self.nodes.len());
+        self.others_degraded(n) < voters / 2 && !self.awaits_blank(n)
     }
 
     /// Returns whether the others can replace node `n` if it loses its whole disk now.
@@ -35,7 +39,7 @@ impl Driver {
         self.later.iter().any(|(_, later)| matches!(later, Later::Blank(blank) if *blank == n))
     }
 
-    fn has_recovered(&self, n: usize) -> bool {
+    pub(super) fn has_recovered(&self, n: usize) -> bool {
         let Some(cluster) = self.nodes[n].cluster.lock().clone() else { return false };
         let status = cluster.status();
         !self.awaits_blank(n)
@@ -55,16 +59,19 @@ impl Driver {
     /// Takes a snapshot of a node's disk while the node runs.
     pub(super) fn copy_disk(&mut self, n: usize) {
         // A sole voter waits for nobody, so operators must never bring back such a copy.
-        let members = self.nodes[n].cluster.lock().as_ref().map(|cluster| cluster.status().members);
-        if members.unwrap_or_default().iter().filter(|member| member.full_voter).count() < 2 {
-            return;
+        let members = self.status(n).map(|status| status.members);
+        if let voters @ 2.. = members.unwrap_or_default().iter().filter(|member| member.full_voter).count() {
+            self.copies[n] = Some((self.nodes[n].disk.lock().crash(self.rng.next()), voters));
         }
-        self.copies[n] = Some(self.nodes[n].disk.lock().crash(self.rng.next()));
     }
 
     /// Restarts a node from the last copy of its disk.
     pub(super) fn roll_back(&mut self, n: usize, down_us: u64) {
-        let Some(copy) = self.copies[n].clone().filter(|_| self.may_lose_data(n)) else { return };
+        let Some((copy, voters)) = self.copies[n].clone() else { return };
+        if !self.may_lose_data(n) || self.others_degraded(n) >= voters / 2 {
+            return;
+        }
+        self.recalled_voters[n] = Some(voters);
         self.replace_disk(n, copy.restart(), down_us, "an old copy of its disk");
         self.replaced.stale += 1;
         let node = &self.nodes[n];
@@ -87,7 +94,7 @@ impl Driver {
             self.cut(a, b, length_us);
             self.cut(b, a, length_us);
         }
-        let stale = majority[self.rng.below(majority.len() as u64) as usize];
+        let stale = self.one_of(majority);
         self.history.note(stale, format_args!("will forget what {majority:?} commit"));
         self.copy_disk(stale);
         for &n in majority {
@@ -107,8 +114,8 @@ impl Driver {
         self.replace_disk(n, FaultyFiles::default(), 100 * MS, "a new disk");
         self.replaced.emptied += 1;
         self.copies[n] = None;
-        self.has_left[n] = false;
         let node = &self.nodes[n];
+        node.has_left.store(false, Ordering::Relaxed);
         node.restored.store(false, Ordering::Relaxed);
         // Otherwise the founders might form a second cluster.
         node.lists_all.store(true, Ordering::Relaxed);

@@ -20,28 +20,36 @@ impl Driver {
     /// Asks node `via` to remove node `n`. The cluster may refuse, or the request may get lost.
     pub(super) fn retire(&mut self, n: usize, via: usize) {
         // The smaller cluster might not survive a loss that is already planned.
-        if self.later.iter().any(|(_, later)| matches!(later, Later::Blank(doomed) if !self.has_left[*doomed])) {
+        if (0..self.nodes.len()).any(|doomed| self.awaits_blank(doomed) && !self.has_left(doomed)) {
             return;
         }
         self.history.note(n, format_args!("is retired"));
+        self.remove(n, via, true);
+    }
+
+    /// Sends the request for a removal. Unless it `bars` the name, the node may rejoin on its own.
+    pub(super) fn remove(&mut self, n: usize, via: usize, bars: bool) {
         self.nodes[n].removed.store(true, Ordering::Relaxed);
         self.degraded[n] = true;
         self.leaving_until_us[n] = self.now_us + REMOVAL_US;
         let name = self.nodes[n].name().to_owned();
         self.ask(via, |cluster, deadline| async move {
-            if bar(&cluster, &name, true, deadline).await {
+            if !bars || bar(&cluster, &name, true, deadline).await {
                 let _ = cluster.remove_member(&name, deadline).await;
             }
         });
     }
 
+    fn has_left(&self, n: usize) -> bool {
+        self.nodes[n].has_left.load(Ordering::Relaxed)
+    }
+
     /// Lets a node that has noticed its removal return with an empty disk, perhaps as a replica.
     pub(super) fn plan_return(&mut self, n: usize) {
-        if !self.nodes[n].saw_removal.swap(false, Ordering::Relaxed) || self.awaits_blank(n) {
+        if !self.has_left(n) || self.awaits_blank(n) {
             return;
         }
         self.replaced.retired += 1;
-        self.has_left[n] = true;
         let back_us = self.now_us + if self.is_healing { 0 } else { self.rng.below(ABSENCE_MS) * MS };
         self.later.push((back_us, Later::Blank(n)));
         let replica = self.rng.below(2) == 0;
