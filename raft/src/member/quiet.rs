@@ -27,7 +27,7 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
                 && tokio::time::timeout(running.contact_timeout(), inner.roll_call(&running)).await.is_err();
             running.raft.runtime_config().heartbeat(!is_quiet);
             if is_quiet && !was_quiet {
-                tracing::warn!("this leader reaches only a minority of the voters, and lets them elect another");
+                tracing::warn!("this leader reaches only a minority of the voters, so it pauses its heartbeats");
             }
         }
     });

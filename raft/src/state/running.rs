@@ -76,8 +76,8 @@ impl Running {
         Duration::from_millis(2 * self.raft.config().election_timeout_max)
     }
 
-    /// Updates [`Running::leader_silent`] and [`Running::leader_heard_us`]. openraft keeps reporting
-    /// the old leader for as long as no other can be elected.
+    /// Updates [`Running::leader_silent`] and [`Running::leader_heard_us`]. openraft keeps
+    /// reporting the old leader for as long as no other can be elected.
     pub async fn listen_for_leader(&self, clock: &dyn Clock) {
         let heard = self.vote().await.and_then(|(_, heard_ago)| heard_ago);
         // A leader receives no heartbeats.
