@@ -1,6 +1,7 @@
 //! Advances simulated time, injects and heals faults, and checks the final state.
 
 mod disks;
+mod faults;
 mod links;
 mod members;
 mod outage;
@@ -23,31 +24,12 @@ use super::{Failure, Flaw, Outcome, Plan, Replaced};
 use crate::faulty_file::{FaultyFiles, Files, Rng};
 
 const MS: u64 = 1000;
-/// An injected disk failure occurs within this many disk calls.
-const FAILURE_WITHIN_CALLS: u64 = 400;
-/// The fault that isolates the leader.
-const CUT_OFF: u64 = 4;
-/// The fault that isolates the leader while responses to it are in flight. They arrive after a new
-/// election, and the old leader must not mistake them for responses to newer requests.
-const LATE_ANSWERS: u64 = 5;
-/// The fault that leaves a stale node and the nodes that missed its last writes as a majority.
-const OUTVOTE: u64 = 16;
-/// The fault that sets one clock so far off that its node must not lead.
-const WRONG_CLOCK: u64 = 28;
-/// The number of fault kinds. Runs with a flaw use only those below [`OUTVOTE`].
-const FAULT_KINDS: u64 = 29;
-/// Half the runs use at most this many kinds.
-const FEW_KINDS: usize = 4;
-/// After this long without a response, a leader has timed out and sent a new request.
-const LEADER_RETRY_US: u64 = 2000 * MS;
 /// A cluster without faults must respond and converge within this time. It allows for two
 /// elections, a snapshot, and the 4 s timeout of broken connections.
 const LIVENESS: Duration = Duration::from_secs(15);
 /// The maximum offset of a node's wall clock. `DRIFT_PPM` is the maximum drift of its timers.
 const CLOCK_ERROR_US: u64 = 2_000_000;
 const DRIFT_PPM: u64 = 200;
-/// The offset for [`WRONG_CLOCK`].
-const WRONG_CLOCK_US: i64 = 20_000_000;
 /// The drift for [`Flaw::LongLease`]. On all nodes but one, a lease expires five times too fast.
 const FAST_CLOCK_PPM: i64 = 4_000_000;
 
@@ -325,131 +307,6 @@ impl Driver {
     /// Returns the status of node `n`, if it runs.
     fn status(&self, n: usize) -> Option<ClusterStatus> {
         self.nodes[n].cluster.lock().as_ref().map(Cluster::status)
-    }
-
-    /// Returns the kinds of fault that this run draws from.
-    fn fault_kinds(&mut self) -> Vec<u64> {
-        match self.plan.flaw {
-            // Some bugs need the same few faults again and again, which a full mix rarely gives.
-            Flaw::None if self.rng.below(2) == 0 => (0..FEW_KINDS).map(|_| self.rng.below(FAULT_KINDS)).collect(),
-            Flaw::None => (0..FAULT_KINDS).collect(),
-            // A lease matters only to a leader that is cut off.
-            Flaw::LongLease => vec![CUT_OFF],
-            Flaw::TrustedDisk => vec![OUTVOTE],
-            _ => (0..OUTVOTE).collect(),
-        }
-    }
-
-    fn fault(&mut self, kind: u64) {
-        let length = (100 + self.rng.below(2000)) * MS;
-        let n = match kind {
-            CUT_OFF | LATE_ANSWERS => self.leader(),
-            _ if self.rng.below(2) == 0 => self.leader(),
-            _ => self.some_node(),
-        };
-        let other = self.some_node();
-        let others: Vec<usize> = (0..self.nodes.len()).filter(|o| *o != n).collect();
-        let may_wipe = self.may_wipe(n);
-        match kind {
-            0 | 1 => self.crash(n, length),
-            2 | 3 => {
-                let calls = 1 + self.rng.below(FAILURE_WITHIN_CALLS);
-                self.history.note(n, format_args!("will fail within {calls} calls"));
-                self.nodes[n].disk.lock().fail_at(calls, self.rng.below(2) == 0);
-            }
-            CUT_OFF => {
-                self.history.note(n, format_args!("is cut off"));
-                for other in others {
-                    self.cut(n, other, length);
-                    self.cut(other, n, length);
-                }
-            }
-            LATE_ANSWERS => {
-                self.history.note(n, format_args!("is heard, and then cut off"));
-                let heard = (1 + self.rng.below(200)) * MS;
-                let silent = LEADER_RETRY_US + self.rng.below(1500) * MS;
-                for other in others {
-                    self.cut(other, n, heard + silent);
-                    self.later.push((self.now_us + heard, Later::Cut(n, other, silent)));
-                }
-            }
-            // Restart two nodes quickly, to check that voters remember their latest state.
-            6 => {
-                for n in [n, other] {
-                    let down_us = (1 + self.rng.below(100)) * MS;
-                    self.crash(n, down_us);
-                }
-            }
-            7 => {
-                for n in 0..self.nodes.len() {
-                    let down_us = (50 + self.rng.below(500)) * MS;
-                    self.crash(n, down_us);
-                }
-            }
-            8 => {
-                self.history.note(n, format_args!("pauses"));
-                self.paused_until[n] = self.now_us + length;
-            }
-            9 => {
-                let ahead_us = self.rng.below(2 * CLOCK_ERROR_US) as i64 - CLOCK_ERROR_US as i64;
-                self.history.note(n, format_args!("sets its clock {ahead_us} us off"));
-                self.nodes[n].ahead_us.store(ahead_us, Ordering::Relaxed);
-                for other in others {
-                    self.net.reset(n, other);
-                }
-            }
-            10 => {
-                let name = self.nodes[other].name().to_owned();
-                self.history.note(n, format_args!("hands leadership to {name}"));
-                self.ask(n, |cluster, deadline| async move {
-                    let _ = cluster.transfer_leader(Some(&name), deadline).await;
-                });
-            }
-            11 => {
-                self.history.note(n, format_args!("stops"));
-                self.ask(n, |cluster, _| async move { cluster.shutdown().await });
-                self.later.push((self.now_us + length, Later::Stopped(n)));
-            }
-            12 if may_wipe => self.wipe(n),
-            13 if may_wipe => {
-                self.history.note(n, format_args!("is removed"));
-                self.remove(n, others[0], false);
-                self.later.push((self.now_us + length, Later::Blank(n)));
-            }
-            14 => {
-                self.history.note(n, format_args!("does not reach {other}"));
-                self.cut(n, other, length);
-            }
-            OUTVOTE => self.outvote(length),
-            17 | 18 => self.roll_back(n, length),
-            19 if may_wipe => self.restore(n, length),
-            20 => self.slow_lookups(n, 2 * length),
-            21 => self.half_open(n),
-            22 => self.throttle_follower(n, 2 * length),
-            // A node that is alone in its cluster has no source for a repair.
-            23 if !others.is_empty() && !self.nodes[n].restored.load(Ordering::Relaxed) => self.flip_bits(n, length),
-            24 | 25 => self.retire(n, other),
-            26 => self.relocate(n, length),
-            27 => (0..self.nodes.len()).for_each(|n| self.relocate(n, length)),
-            WRONG_CLOCK => self.set_wrong_clock(n),
-            _ => {
-                self.history.note(n, format_args!("has bad connections"));
-                let (least, most) = self.latency_us;
-                for other in others {
-                    self.net.quality(n, other, least, most * 20, 100);
-                    self.net.quality(other, n, least, most * 20, 100);
-                }
-                self.later.push((self.now_us + length, Later::MendQuality));
-            }
-        }
-    }
-
-    /// Nothing heals this fault. The other clocks are set right, so that they remain a majority.
-    fn set_wrong_clock(&mut self, n: usize) {
-        self.history.note(n, format_args!("has a wrong clock"));
-        self.nodes.iter().for_each(|node| node.ahead_us.store(0, Ordering::Relaxed));
-        let ahead_us = if self.rng.below(2) == 0 { WRONG_CLOCK_US } else { -WRONG_CLOCK_US };
-        self.nodes[n].ahead_us.store(ahead_us, Ordering::Relaxed);
     }
 
     fn cut(&mut self, from: usize, to: usize, length: u64) {

@@ -21,7 +21,7 @@ impl Driver {
                 (self.degraded[other], self.recalled_voters[other]) = (false, None);
             }
         }
-        // A rolled-back node consults only the voters that it knows, so most of them must remember.
+        // A rolled-back node asks only the voters that it knows, so half of those must remember.
         let voters = self.recalled_voters.iter().flatten().copied().min().unwrap_or(self.nodes.len());
         self.others_degraded(n) < voters / 2 && !self.awaits_blank(n)
     }

@@ -1,15 +1,14 @@
-//! Checks that a majority is enough. The other checks demand progress only once all nodes run.
+//! Checks that a majority of the voters makes progress while the others stay down or cut off.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bindery_raft::{ClusterStatus, DiskHistory};
 
-use super::{CUT_OFF, Driver, LATE_ANSWERS, LIVENESS, MS, WRONG_CLOCK};
+use super::faults::MILD;
+use super::{Driver, LIVENESS, MS};
 
-/// The faults that restart no node. A node whose machine has rebooted may wait for all voters.
-const MILD_FAULTS: [u64; 11] = [CUT_OFF, LATE_ANSWERS, 8, 9, 10, 14, 15, 20, 21, 22, WRONG_CLOCK];
-/// The number of such faults around the loss of a voter.
+/// The number of mild faults around the loss of a voter.
 const FAULTS_PER_LOSS: u64 = 3;
 /// Far more than the blank entries of a few elections.
 const PROGRESS_ENTRIES: u64 = 20;
@@ -84,7 +83,7 @@ impl Driver {
                 self.nodes[n].intact.store(false, Ordering::Relaxed);
             }
         } else {
-            let kind = self.one_of(&MILD_FAULTS);
+            let kind = self.one_of(&MILD);
             self.fault(kind);
         }
         let pause = Duration::from_millis(self.rng.below(1200));
@@ -113,7 +112,7 @@ impl Driver {
         nodes.iter().try_for_each(|&n| self.wait(what, |d| d.has_recovered(n) && d.are_intact(&[n])))
     }
 
-    /// Repeats `bindery member remove` for a node that is down, until the `survivors` have dropped it.
+    /// Repeats `bindery member remove` for a lost node, until the `survivors` have dropped it.
     fn remove_lost(&mut self, n: usize, survivors: &[usize]) -> Result<(), String> {
         self.history.note(n, format_args!("is given up"));
         for _ in 0..LIVENESS.as_secs() {
