@@ -74,12 +74,17 @@ impl Machines {
         self.firewall(to, &rule).expect("iptables worked during setup");
     }
 
+    /// Silently drops all packets between two machines.
+    pub fn cut(&self, one: usize, other: usize) {
+        self.cut_one_way(one, other);
+        self.cut_one_way(other, one);
+    }
+
     /// Partitions the machines in `some` from the rest, in both directions.
     pub fn cut_off(&self, some: &[usize]) {
         for here in some {
             for there in (0..self.addresses.len()).filter(|there| !some.contains(there)) {
-                self.cut_one_way(*here, there);
-                self.cut_one_way(there, *here);
+                self.cut(*here, there);
             }
         }
     }

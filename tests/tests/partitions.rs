@@ -116,8 +116,7 @@ fn a_leader_that_reaches_only_one_follower_lets_the_others_elect() {
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
         for other in [(leader + 1) % 4, (leader + 2) % 4] {
-            machines(&cluster).cut_one_way(leader, other);
-            machines(&cluster).cut_one_way(other, leader);
+            machines(&cluster).cut(leader, other);
         }
         println!("writes again after {:?}", clients.wait_for_writes(100, RECOVERY_TIMEOUT));
         machines(&cluster).mend();
