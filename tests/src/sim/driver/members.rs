@@ -8,7 +8,7 @@ use bindery_raft::{Cluster, Role};
 use tokio::time::Instant;
 
 use super::{Driver, Later, MS};
-use crate::sim::node::{FIRST_PORT, REMOVED_NODE, SimNode};
+use crate::sim::node::{FIRST_PORT, REMOVED_NODE};
 
 /// How long a node that has left may stay away, so that other faults meet a smaller cluster.
 const ABSENCE_MS: u64 = 6000;
@@ -66,7 +66,7 @@ impl Driver {
         }
         let via = self.leader();
         for node in &self.nodes {
-            if node.cluster.lock().as_ref().is_none_or(|cluster| cluster.status().role != Role::Joining) {
+            if self.status(node.number).is_none_or(|status| status.role != Role::Joining) {
                 continue;
             }
             let (name, address) = (node.name().to_owned(), node.address_of(node.number));
@@ -106,11 +106,11 @@ impl Driver {
     /// Returns whether a node may still look for node `n` at an earlier address.
     pub(super) fn is_moving(&self, n: usize) -> bool {
         let (name, address) = (self.nodes[n].name(), self.nodes[n].address_of(n));
-        let knows = |node: &SimNode| {
-            let members = node.cluster.lock().as_ref().map(|cluster| cluster.status().members).unwrap_or_default();
+        let knows = |other| {
+            let members = self.status(other).map(|status| status.members).unwrap_or_default();
             members.iter().any(|member| member.name == name && member.address == address)
         };
-        self.nodes[n].ports.lock()[n] != FIRST_PORT && !self.nodes.iter().all(|node| knows(node))
+        self.nodes[n].ports.lock()[n] != FIRST_PORT && !(0..self.nodes.len()).all(knows)
     }
 
     /// Restarts the nodes whose configuration is outdated, unless a leader has recorded the moves.
