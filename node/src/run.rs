@@ -41,8 +41,8 @@ pub enum RunError {
     #[error(transparent)]
     Lock(#[from] LockError),
     /// An interrupted restore has left the data directory incomplete.
-    #[error("a restore into {data} was interrupted: run \"bindery restore\" again", data = .0.display())]
-    RestoreCutOff(PathBuf),
+    #[error(transparent)]
+    RestoreCutOff(#[from] data_dir::RestoreCutOff),
     /// An interrupted recovery cannot be completed.
     #[error("{data}: cannot complete the recovery: {source}", data = data.display())]
     Recovery {
@@ -61,9 +61,14 @@ pub enum RunError {
         /// What the administrator can do.
         advice: &'static str,
     },
-    /// The store has data, but nothing says which cluster it is from.
-    #[error("{data} has a store, but its folder \"raft\" is missing, so it may be from another cluster: move \"store\" away too, and the node copies the data from its peers", data = .0.display())]
-    OrphanedStore(PathBuf),
+    /// The log or the node's identity is damaged or missing.
+    #[error("{source}\n{advice}")]
+    Log {
+        #[source]
+        source: StartError,
+        /// What the administrator can do.
+        advice: String,
+    },
     /// The seal of the data directory cannot be read.
     #[error("cannot check the data directory's seal: {0}")]
     Seal(#[source] std::io::Error),
@@ -93,6 +98,17 @@ pub enum RunError {
     Signals(#[source] std::io::Error),
 }
 
+impl RunError {
+    /// Returns whether files of another user could have caused this error.
+    pub fn concerns_files(&self) -> bool {
+        use RunError::{Consensus, Directory, Lock, Log, Recovery, Seal};
+        matches!(
+            self,
+            Lock(LockError::Io { .. }) | Recovery { .. } | Directory { .. } | Log { .. } | Seal(_) | Consensus(_)
+        )
+    }
+}
+
 /// Runs a node until SIGTERM or SIGINT. LDAP runs on `clients`, and everything else on
 /// the caller's runtime, to which `errands` belong.
 pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Result<(), RunError> {
@@ -109,6 +125,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     // Try the ports before forming a cluster, so that a conflict leaves no state behind. Keep them
     // closed until the node can answer: a fetch may take long, and clients must try another node.
     drop(open_listeners(&config).await?);
+    data_dir::create_parts(&config.data).map_err(|source| LockError::Io { path: config.data.clone(), source })?;
 
     let fetcher = Arc::new(Fetcher::new(config.name.clone(), config.peers.clone(), network.clone()));
     if let Some(id) = bindery_raft::stored_cluster_id(&raft) {
@@ -127,7 +144,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     let starting = Cluster::start(raft, machine.clone(), Arc::new(network.clone()), clock.clone(), randomness.clone());
     // Replaying the log may require a lengthy fetch from another node, so watch for signals.
     let cluster = tokio::select! {
-        started = starting => started?,
+        started = starting => started.map_err(|error| with_advice(error, &config))?,
         _ = &mut signalled => return stopped_early(&fetcher),
     };
     network.learn_members_from(cluster.clone());
@@ -247,7 +264,7 @@ async fn open_directory(
     // A slip in a relative path, or a stray character, starts an empty directory.
     tracing::info!("data in {:?}", std::path::absolute(&config.data).as_ref().unwrap_or(&config.data));
     let folder = config.data.join("store");
-    let has_peers = config.peers.iter().any(|peer| peer.name != config.name);
+    let has_peers = config.has_peers();
     let open = || -> Result<_, DirectoryError> {
         let directory = Directory::open(Arc::new(OsFiles), &folder, directory_options(config))?;
         Ok((directory.clone(), Arc::new(DirectoryMachine::new(directory, fetcher.clone())?)))
@@ -262,13 +279,28 @@ async fn open_directory(
         }
         opened => opened,
     };
-    let (directory, machine) =
-        opened.map_err(|source| RunError::Directory { folder, advice: repair::advice(&source, has_peers), source })?;
-    // The log would continue a history that this store may not share.
-    if has_peers && directory.view().applied_index() > 0 && !data_dir::has_raft_state(&config.data) {
-        return Err(RunError::OrphanedStore(config.data.clone()));
-    }
-    Ok((directory, machine))
+    opened.map_err(|source| RunError::Directory { folder, advice: repair::advice(&source, has_peers), source })
+}
+
+/// Adds advice to an error about the log. Without peers, the store may be the only copy of the data.
+fn with_advice(source: StartError, config: &Config) -> RunError {
+    let advice = match source {
+        StartError::Damaged { .. } if config.has_peers() => format!(
+            "this node must be rebuilt: if the other nodes are intact, empty {} and start it again, and the cluster will \
+             replace it; otherwise see \"bindery recover\"",
+            config.data.display()
+        ),
+        StartError::NotMember { .. } if config.has_peers() => {
+            "its store may be from another cluster: move \"store\" away too, and the node copies the data from its peers"
+                .to_owned()
+        }
+        StartError::Damaged { .. } | StartError::NotMember { .. } => format!(
+            "its store may be the only copy of the data, so do not delete it; {}",
+            data_dir::without_log_advice(&config.data)
+        ),
+        _ => return source.into(),
+    };
+    RunError::Log { source, advice }
 }
 
 /// Returns [`raft_options`], with the disk history from the seal and a hook that renews the seal.
@@ -289,9 +321,9 @@ fn clean_up(config: &Config) -> Result<(), RunError> {
     data_dir::finish_recovery(&config.data)
         .map_err(|source| RunError::Recovery { data: config.data.clone(), source })?;
     if data_dir::restore_was_interrupted(&config.data) {
-        return Err(RunError::RestoreCutOff(config.data.clone()));
+        return Err(data_dir::RestoreCutOff(config.data.clone()).into());
     }
-    for folder in [config.load_folder(), config.index_folder()] {
+    for folder in [config.load_folder(), config.index_folder(), config.data.join(data_dir::RECOVERING)] {
         if let Err(error) = work_folder::remove(&folder) {
             tracing::warn!(%error, "{} could not be removed", folder.display());
         }

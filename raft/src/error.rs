@@ -24,8 +24,15 @@ pub enum StartError {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The identity file or the log is corrupt or missing.
-    #[error("{dir}: {why}; this node must be rebuilt: stop it, empty the directory and start it again, and the cluster will replace it", dir = dir.display())]
+    /// The data directory belongs to no cluster, but the machine has data or the call needs a log.
+    #[error("{dir}: this node's identity and log are missing", dir = dir.display())]
+    NotMember {
+        /// The data directory.
+        dir: PathBuf,
+    },
+    /// The identity file or the log is corrupt or missing. The remedy depends on whether other
+    /// nodes have the data, so the caller names it.
+    #[error("{dir}: {why}", dir = dir.display())]
     Damaged {
         /// The data directory.
         dir: PathBuf,

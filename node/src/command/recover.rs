@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bindery_ctl::output::{self, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
-use bindery_directory::{Directory, SnapshotReader};
-use bindery_raft::{MachineError, SystemRandomness, apply_whole_log};
+use bindery_directory::{Directory, DirectoryError, SnapshotReader};
+use bindery_raft::{MachineError, StartError, SystemRandomness, apply_whole_log};
 use bindery_store::OsFiles;
 use clap::Args;
 
@@ -16,8 +16,12 @@ use super::serve::ServeArgs;
 use super::support::print_error;
 use crate::config::Config;
 use crate::error::AnyError;
-use crate::host::lock;
-use crate::replica::data_dir::{BEFORE_RECOVERY, RECOVERED, RECOVERING, finish_recovery};
+use crate::host::disk::is_mount_point;
+use crate::host::{lock, work_folder};
+use crate::replica::data_dir::{
+    BEFORE_RECOVERY, PARTS, RECOVERED, RECOVERING, RestoreCutOff, commit_recovery, finish_recovery,
+    restore_was_interrupted, without_log_advice,
+};
 use crate::replica::machine::{DirectoryMachine, Fetch, Sources};
 use crate::replica::options::{directory_options, raft_options};
 
@@ -29,8 +33,10 @@ Do this only if at least half of the nodes are lost for good. If they can be res
   \"bindery status --data DIR\" shows the highest number under APPLIED.
 - Writes whose outcome was unknown may take effect.
 - The other nodes of the old cluster must never run again with their data. Empty their data directories so they can rejoin.
-The old data is kept in the data directory, under before-recovery.
+The old data is kept in the data directory, under before-recovery, so the disk needs room for a second store.
 Stop the node and run the command again with --force-new-cluster";
+/// The advice if this node lacks a part of the data.
+const ELSEWHERE: &str = "recover another node, or restore a backup";
 
 /// Create a new cluster from a surviving node after a permanent loss of quorum
 ///
@@ -81,55 +87,134 @@ pub fn main(args: &RecoverArgs) -> u8 {
     }
 }
 
+/// Returns the log index at which the new cluster starts.
 fn recover(config: &Config) -> Result<u64, AnyError> {
     let data = &config.data;
-    let failed = |path: &Path| {
-        let path = path.display().to_string();
-        move |error: std::io::Error| format!("{path}: {error}")
-    };
+    // Locking would create a data directory at a mistyped path.
+    if !data.join("store").is_dir() && !data.join(RECOVERED).is_dir() {
+        return Err(nothing_in(data));
+    }
     let _lock = lock::data_directory(data)?;
-    let (making, made, before) = (data.join(RECOVERING), data.join(RECOVERED), data.join(BEFORE_RECOVERY));
-    if before.exists() {
-        return Err(
-            format!("{} is left over from an earlier recovery; move it elsewhere first", before.display()).into()
-        );
+    let unfinished = |error| format!("{}: {error}; run the command again to complete the recovery", data.display());
+    if !data.join(RECOVERED).exists() {
+        check(data)?;
+        let making = data.join(RECOVERING);
+        if let Err(why) = build(config, &making) {
+            // The copy may have filled the disk. If this fails too, the next start removes it.
+            let _ = work_folder::remove(&making);
+            return Err(format!("{why}\nnothing was changed").into());
+        }
+        commit_recovery(data).map_err(unfinished)?;
     }
-    if making.exists() {
-        std::fs::remove_dir_all(&making).map_err(failed(&making))?;
-    }
-    let directory = open_and_replay(config)?;
-    std::fs::create_dir(&making).map_err(failed(&making))?;
-    let snapshot = directory.snapshot()?;
-    let mut snapshot = Snapshot { reader: snapshot, piece: Vec::new(), at: 0 };
-    let new = Config { data: making.clone(), ..config.clone() };
-    let index = restore::fill(&mut snapshot, Path::new("this node"), &new)?;
-    drop((snapshot, directory));
-    std::fs::rename(&making, &made).map_err(failed(&made))?;
-    finish_recovery(data).map_err(failed(data))?;
-    Ok(index)
+    finish_recovery(data).map_err(unfinished)?;
+    Ok(open(&data.join("store"), config)?.view().applied_index())
 }
 
-/// Opens the directory and applies the entire local log, including uncommitted entries.
-fn open_and_replay(config: &Config) -> Result<Directory, AnyError> {
-    let folder = config.data.join("store");
-    let directory = Directory::open(Arc::new(OsFiles), &folder, directory_options(config));
-    let directory = directory.map_err(|error| format!("{}: {error}", folder.display()))?;
-    let machine = DirectoryMachine::new(directory.clone(), Arc::new(NoPeers))?;
+fn nothing_in(data: &Path) -> AnyError {
+    format!("{} holds no directory, so there is nothing to recover; check the setting \"data\"", data.display()).into()
+}
+
+/// Refuses a data directory in which the new data could not replace the old.
+fn check(data: &Path) -> Result<(), AnyError> {
+    if restore_was_interrupted(data) {
+        return Err(RestoreCutOff(data.to_owned()).into());
+    }
+    let before = data.join(BEFORE_RECOVERY);
+    if before.exists() {
+        return Err(format!(
+            "{} is left over from an earlier recovery, which is complete; for another one, move it elsewhere first",
+            before.display()
+        )
+        .into());
+    }
+    match PARTS.map(|part| data.join(part)).into_iter().find(|part| is_mount_point(part)) {
+        None => Ok(()),
+        Some(part) => Err(format!(
+            "{} is a mount point, which cannot be moved aside; copy the data directory to one file system, recover \
+             the copy (--data), and replace the contents of \"raft\" and \"store\" with the copy's",
+            part.display()
+        )
+        .into()),
+    }
+}
+
+/// Builds the new cluster's data in `making`. The old data stays valid for the old cluster, whose
+/// other nodes may yet return.
+fn build(config: &Config, making: &Path) -> Result<(), AnyError> {
+    let failed = |error: std::io::Error| format!("{}: {error}", making.display());
+    work_folder::remove(making).and_then(|()| std::fs::create_dir(making)).map_err(failed)?;
+    let (folder, copy) = (config.data.join("store"), making.join("replayed"));
+    let mut directory = open(&folder, config)?;
+    // Applying a bulk load replaces the store for good, although the entry may be uncommitted.
+    if directory.has_staged_load()? {
+        drop(directory);
+        copy_files(&folder, &copy).map_err(failed)?;
+        directory = open(&copy, config)?;
+    }
+    replay(&directory, config)?;
+    if !directory.view().settings().is_bootstrapped() {
+        return Err(nothing_in(&config.data));
+    }
+    let mut snapshot = Snapshot { reader: directory.snapshot().map_err(explain)?, piece: Vec::new(), at: 0 };
+    if let Err(why) = restore::fill(&mut snapshot, &Config { data: making.to_owned(), ..config.clone() }) {
+        let advice = if directory.damage().is_some() { ELSEWHERE } else { "the disk needs room for a second store" };
+        return Err(format!("cannot copy the store: {why}; {advice}").into());
+    }
+    drop((snapshot, directory));
+    Ok(work_folder::remove(&copy).map_err(failed)?)
+}
+
+fn open(folder: &Path, config: &Config) -> Result<Directory, AnyError> {
+    let opened = Directory::open(Arc::new(OsFiles), folder, directory_options(config));
+    opened.map_err(|error| format!("{}: {}", folder.display(), explain(error)).into())
+}
+
+fn explain(error: DirectoryError) -> String {
+    if error.is_damage() { format!("{error}; {ELSEWHERE}") } else { error.to_string() }
+}
+
+fn copy_files(from: &Path, to: &Path) -> std::io::Result<()> {
+    std::fs::create_dir(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        if entry.path().is_file() {
+            std::fs::copy(entry.path(), to.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Applies the entire local log, including uncommitted entries. Takes no checkpoint.
+fn replay(directory: &Directory, config: &Config) -> Result<(), AnyError> {
+    let machine = DirectoryMachine::new(directory.clone(), Arc::new(NoPeers)).map_err(explain)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
     let options = raft_options(config);
-    runtime.block_on(apply_whole_log(&options, Arc::new(machine), &SystemRandomness))?;
-    Ok(directory)
+    let why = match runtime.block_on(apply_whole_log(&options, Arc::new(machine), &SystemRandomness)) {
+        Ok(_) => return Ok(()),
+        Err(StartError::NotMember { .. }) => {
+            if let index @ 1.. = directory.view().applied_index() {
+                let (index, data) = (grouped(index), config.data.display());
+                output::note(&format!("{data} has no log, so any writes after log index {index} are lost"));
+            }
+            return Ok(());
+        }
+        Err(error @ StartError::Damaged { .. }) => error.to_string(),
+        Err(StartError::Removed { .. }) => "this node was removed from its cluster, so its data may be old".to_owned(),
+        Err(error) => return Err(error.into()),
+    };
+    Err(format!("{why}; {ELSEWHERE}\nas a last resort, {}", without_log_advice(&config.data)).into())
 }
 
 /// Fails every fetch, because no other node is left.
 struct NoPeers;
 
 impl Fetch for NoPeers {
-    fn fetch(&self, _directory: &Directory, contains: u64, _from: Sources<'_>) -> Result<(), MachineError> {
-        Err(MachineError::new(format!(
-            "the bulk load at log index {contains} never reached this node; recover another one, or restore a backup"
-        )))
+    fn fetch(&self, directory: &Directory, contains: u64, _from: Sources<'_>) -> Result<(), MachineError> {
+        Err(MachineError::new(match directory.damage() {
+            Some(damage) => format!("block {} of the store is damaged; {ELSEWHERE}", damage.block),
+            None => format!("the bulk load at log index {contains} never reached this node; {ELSEWHERE}"),
+        }))
     }
 }
 

@@ -15,8 +15,9 @@ use super::serve::ServeArgs;
 use super::support::print_error;
 use crate::config::Config;
 use crate::error::AnyError;
-use crate::host::lock;
-use crate::replica::data_dir::{restore_marker, restore_was_interrupted};
+use crate::host::disk::sync_folder;
+use crate::host::{lock, work_folder};
+use crate::replica::data_dir::{PARTS, restore_marker, restore_was_interrupted};
 use crate::replica::machine::applied_from_raft;
 
 /// The size of the read buffer.
@@ -94,26 +95,28 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
     }
     let mark = restore_marker(data);
     std::fs::write(&mark, "").map_err(failed(&mark))?;
-    let restored = fill(&mut input, file, config);
+    sync_folder(data).map_err(failed(data))?;
+    let restored = fill(&mut input, config).map_err(|why| format!("{}: {why}; nothing was changed", file.display()));
     if restored.is_err() {
         // Roll back. If that also fails, the marker remains and flags the restore as interrupted.
         let _ = clear(data);
     }
     let index = restored?;
-    std::fs::remove_file(&mark).map_err(failed(&mark))?;
-    std::fs::File::open(data).and_then(|data| data.sync_all()).map_err(failed(data))?;
+    unmark(data).map_err(failed(data))?;
     Ok(index)
+}
+
+/// Removes the marker, once the folders beside it are durably complete or gone.
+fn unmark(data: &Path) -> std::io::Result<()> {
+    sync_folder(data)?;
+    std::fs::remove_file(restore_marker(data))?;
+    sync_folder(data)
 }
 
 /// Removes the files of an incomplete restore. The marker is removed last.
 fn clear(data: &Path) -> std::io::Result<()> {
-    for part in ["store", "raft"] {
-        match std::fs::remove_dir_all(data.join(part)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-    }
-    std::fs::remove_file(restore_marker(data))
+    PARTS.iter().try_for_each(|part| work_folder::remove(&data.join(part)))?;
+    unmark(data)
 }
 
 /// Reads a backup into a store in `folder`. The caller must then call [`Restore::finish`].
@@ -129,19 +132,17 @@ pub fn unpack(input: &mut dyn Read, folder: &Path, options: StoreOptions) -> Res
 }
 
 /// Restores a backup into `config.data` as the only member of a new cluster, and returns the
-/// backup's log index. `file` is used only in error messages.
-pub fn fill(input: &mut dyn Read, file: &Path, config: &Config) -> Result<u64, AnyError> {
+/// backup's log index.
+pub fn fill(input: &mut dyn Read, config: &Config) -> Result<u64, AnyError> {
     let options = StoreOptions { arena_bytes: config.budget.arena_bytes as usize, ..StoreOptions::default() };
-    let failed = |why: AnyError| format!("{}: {why}; nothing was changed", file.display());
-    let restore = unpack(input, &config.data.join("store"), options).map_err(failed)?;
+    let restore = unpack(input, &config.data.join("store"), options)?;
     let mut cluster = None;
     let index = restore.finish(|index| {
         let new = NewCluster::new(&config.name, &config.grpc.advertise, index, &SystemRandomness);
         let applied = applied_from_raft(new.applied());
         cluster = Some(new);
         applied
-    });
-    let index = index.map_err(|error| failed(error.into()))?;
+    })?;
     let cluster = cluster.ok_or_else(|| "the backup could not be read".to_owned())?;
     cluster.write(Arc::new(bindery_raft::OsFiles), &config.data.join("raft"))?;
     Ok(index)

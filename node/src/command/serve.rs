@@ -12,8 +12,8 @@ use super::support::print_error;
 use crate::config;
 use crate::config::file::{RawConfig, RawSize};
 use crate::host::client_threads::ClientThreads;
-use crate::host::descriptors;
 use crate::host::relay::Relay;
+use crate::host::{descriptors, owner};
 use crate::observe::logging;
 use crate::run;
 
@@ -128,10 +128,14 @@ pub fn main(args: ServeArgs) -> u8 {
     if args.stop_with_stdin {
         std::thread::spawn(stop_with_stdin);
     }
+    let data = loaded.config.data.clone();
     match cluster.handle().block_on(run::serve(loaded.config, clients.spawner(), cluster.errands())) {
         Ok(()) => EXIT_DONE,
         Err(error) => {
             print_error(&error.to_string());
+            if let Some(advice) = error.concerns_files().then(|| owner::advice(&data)).flatten() {
+                print_error(&advice);
+            }
             EXIT_REFUSED
         }
     }

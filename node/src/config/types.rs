@@ -53,6 +53,11 @@ impl Config {
         bindery_ctl::connect::socket_path(&self.data)
     }
 
+    /// Returns whether the configuration names another node, from which this one could copy data.
+    pub fn has_peers(&self) -> bool {
+        self.peers.iter().any(|peer| peer.name != self.name)
+    }
+
     /// Returns the folder for a bulk load's sorted runs. Its contents are stale after a restart.
     pub fn load_folder(&self) -> PathBuf {
         self.data.join("load")

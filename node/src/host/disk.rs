@@ -1,6 +1,19 @@
-//! Measures disk usage and free space.
+//! Measures disk usage and free space, and syncs folders.
 
 use std::path::Path;
+
+use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags};
+
+/// Makes the names in `folder` durable.
+pub fn sync_folder(folder: &Path) -> std::io::Result<()> {
+    std::fs::File::open(folder)?.sync_all()
+}
+
+/// Returns whether a file system is mounted at `path`. Kernels before 5.8 do not tell.
+pub fn is_mount_point(path: &Path) -> bool {
+    rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
+        .is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+}
 
 /// The free space and total size of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

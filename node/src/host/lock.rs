@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, Mode, flock};
 
+use super::disk::sync_folder;
+
 /// The data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
@@ -32,6 +34,10 @@ pub fn data_directory(path: &Path) -> Result<File, LockError> {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let failed = |source| LockError::Io { path: path.to_owned(), source };
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+    // The directory may be new. This user need not be allowed to open its ancestors.
+    for ancestor in std::path::absolute(path).map_err(failed)?.ancestors().skip(1) {
+        let _ = sync_folder(ancestor);
+    }
     let file = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path.join("lock"));
     let file = file.map_err(failed)?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {

@@ -1,33 +1,54 @@
-//! The intermediate states in which `bindery recover` and `bindery restore` can leave the data
-//! directory. At startup, a node completes an interrupted recovery, and refuses to run after an
-//! interrupted restore.
+//! The folders of the data directory, and the intermediate states in which `bindery recover` and
+//! `bindery restore` can leave them. At startup, a node completes an interrupted recovery, and
+//! refuses to run after an interrupted restore.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::host::disk::sync_folder;
+
+/// The subdirectories that hold a node's state.
+pub const PARTS: [&str; 2] = ["raft", "store"];
 /// Subdirectories of the data directory. A recovery builds the new cluster in the first, renames
 /// it to the second when it is complete, and moves the old data to the third.
 pub const RECOVERING: &str = "recovering";
 pub const RECOVERED: &str = "recovered";
 pub const BEFORE_RECOVERY: &str = "before-recovery";
 
-/// Moves the recovered data into place. It is safe to repeat after a crash at any step.
-pub fn finish_recovery(data: &Path) -> std::io::Result<()> {
+/// Creates the [`PARTS`] durably. A sync of the log would be in vain if a power failure could
+/// remove its folder.
+pub fn create_parts(data: &Path) -> io::Result<()> {
+    PARTS.iter().try_for_each(|part| std::fs::create_dir_all(data.join(part)))?;
+    sync_folder(data)
+}
+
+/// Decides that the complete data in [`RECOVERING`] replaces the old.
+pub fn commit_recovery(data: &Path) -> io::Result<()> {
+    sync_folder(&data.join(RECOVERING))?;
+    std::fs::rename(data.join(RECOVERING), data.join(RECOVERED))?;
+    sync_folder(data)
+}
+
+/// Moves the recovered data into place, if there is any. It is safe to repeat after a crash at any
+/// step, because each step is durable before the next begins.
+pub fn finish_recovery(data: &Path) -> io::Result<()> {
     let (made, before) = (data.join(RECOVERED), data.join(BEFORE_RECOVERY));
     if !made.exists() {
         return Ok(());
     }
     std::fs::create_dir_all(&before)?;
-    for part in ["raft", "store"] {
-        if !made.join(part).exists() {
-            continue;
-        }
+    let sync = || [&before, data, &made].into_iter().try_for_each(sync_folder);
+    sync()?;
+    for part in PARTS.into_iter().filter(|part| made.join(part).exists()) {
         if data.join(part).exists() {
             std::fs::rename(data.join(part), before.join(part))?;
+            sync()?;
         }
         std::fs::rename(made.join(part), data.join(part))?;
+        sync()?;
     }
     std::fs::remove_dir(&made)?;
-    std::fs::File::open(data)?.sync_all()
+    sync_folder(data)
 }
 
 /// Returns the path of the marker that exists while a restore is incomplete.
@@ -39,12 +60,18 @@ pub fn restore_was_interrupted(data: &Path) -> bool {
     restore_marker(data).exists()
 }
 
-/// Returns false if the folder of the log and the node's identity is missing or empty.
-pub fn has_raft_state(data: &Path) -> bool {
-    match std::fs::read_dir(data.join("raft")) {
-        Ok(mut files) => files.next().is_some(),
-        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
-    }
+/// The data directory holds only a part of a backup.
+#[derive(Debug, thiserror::Error)]
+#[error("a restore into {data} was interrupted: run \"bindery restore\" again", data = .0.display())]
+pub struct RestoreCutOff(pub PathBuf);
+
+/// Says how to go on without a usable log, if no other node can supply the data.
+pub fn without_log_advice(data: &Path) -> String {
+    format!(
+        "to keep the store's last checkpoint and lose the writes after it, move {} out of the data directory, if it \
+         exists, and run \"bindery recover\"",
+        data.join("raft").display()
+    )
 }
 
 #[cfg(test)]

@@ -11,6 +11,8 @@ use std::path::Path;
 
 use bindery_raft::DiskHistory;
 
+use crate::host::disk::sync_folder;
+
 const SEAL: &str = "raft/seal";
 const MARK: &str = "raft/seal.mark";
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
@@ -70,7 +72,7 @@ pub fn renew(data: &Path) -> io::Result<()> {
     let mut file = fs::File::create(data.join(SEAL))?;
     file.write_all(seal.as_bytes())?;
     file.sync_all()?;
-    fs::File::open(data.join("raft"))?.sync_all()
+    sync_folder(&data.join("raft"))
 }
 
 #[cfg(test)]

@@ -120,6 +120,10 @@ pub(super) async fn start(
     check(&options)?;
     let identity = IdentityStore::open(options.files.clone(), &options.data_dir, &options.name, &*randomness)?;
     let member = identity.get().member;
+    // A new log would continue a history that this state may not share.
+    if member.is_none() && machine.applied().position.is_some() {
+        return Err(StartError::NotMember { dir: options.data_dir });
+    }
     let inner = Arc::new(Inner {
         channels: Channels::new(network),
         identity: Mutex::new(identity),

@@ -40,9 +40,7 @@ pub fn stored_cluster_id(options: &Options) -> Option<String> {
 fn open_member_log(options: &Options, randomness: &dyn Randomness) -> Result<(LogStore, u64), StartError> {
     let mut identity = IdentityStore::open(options.files.clone(), &options.data_dir, &options.name, randomness)?;
     let Some(member) = identity.get().member else {
-        return Err(StartError::Options(
-            "this node has never been part of a cluster: there is nothing to recover".into(),
-        ));
+        return Err(StartError::NotMember { dir: options.data_dir.clone() });
     };
     Ok((open_log(options, &mut identity, member)?, member.node_id))
 }

@@ -211,7 +211,6 @@ async fn a_directory_of_another_node_is_refused() {
     std::fs::rename(&log, nodes.nodes[0].dir.join("hidden")).unwrap();
     let error = nodes.nodes[0].try_start().await.unwrap_err();
     assert!(matches!(error, StartError::Damaged { .. }), "{error}");
-    assert!(error.to_string().contains("must be rebuilt"));
     std::fs::remove_dir_all(&log).unwrap();
     std::fs::rename(nodes.nodes[0].dir.join("hidden"), &log).unwrap();
     nodes.nodes[0].options.name = "other".into();

@@ -457,6 +457,15 @@ impl Directory {
         self.0.current.load().state.load.as_ref().map(|load| load.index)
     }
 
+    /// Returns whether a bulk load's store awaits its log entry. Only then can [`Directory::apply`]
+    /// change what the next start finds, without a checkpoint.
+    ///
+    /// # Errors
+    /// Fails if the folder cannot be read.
+    pub fn has_staged_load(&self) -> Result<bool, DirectoryError> {
+        install::exists(&*self.0.files, &self.0.folder, Source::Load)
+    }
+
     /// Returns a writer that builds a store from the bundle of the bulk load that began at log
     /// index `load`.
     ///
