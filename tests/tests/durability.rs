@@ -11,18 +11,7 @@ use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
-use bindery_tests::trace::{self, Call, acknowledgements, disk, votes};
-
-/// Returns whether `strace` works, and prints a skip message if not.
-fn traceable(test: &str) -> bool {
-    match trace::untraceable() {
-        None => true,
-        Some(why) => {
-            println!("skipped: {test}: {why}");
-            false
-        }
-    }
-}
+use bindery_tests::trace::{self, Call, acknowledgements, disk, names, traceable, votes};
 
 /// Starts every node under `strace`, and returns the cluster and the paths of the traces.
 fn traced(nodes: usize, extra: &str) -> (ProcessCluster, Vec<PathBuf>) {
@@ -82,6 +71,9 @@ fn every_acknowledgement_follows_a_sync_of_the_log() {
     // Prove that the check can fail by removing the syncs from the trace.
     let doctored = without_syncs(&calls, is_entries);
     assert_eq!(acknowledgements::check(&doctored, &acks, is_entries).len(), acks.len());
+    // The node has created its data directory, and the folders that lead to the log.
+    let unsynced = names::unsynced(&calls, &cluster.nodes[0].directory, acks[0].enter);
+    assert!(unsynced.iter().all(|path| !path.is_dir()), "a power failure could remove {unsynced:?}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ const LONG_RUNNING: &[&str] = &[
     "bindery bench",
     "--every",
 ];
-/// These examples need additional or failed nodes. `membership.rs` and `recover.rs` cover them.
+/// These examples need additional or failed nodes. `membership.rs` and `recover` cover them.
 const TESTED_ELSEWHERE: &[&str] = &[
     "bindery member add",
     "bindery member remove",

@@ -3,6 +3,7 @@
 
 pub mod acknowledgements;
 pub mod disk;
+pub mod names;
 pub mod votes;
 
 use std::collections::BTreeMap;
@@ -32,6 +33,29 @@ pub fn slow_syncs(longer: Duration) -> Command {
     command.args(["-D", "-f", "-q", "--seccomp-bpf", "-e", "trace=fsync,fdatasync", "-o", "/dev/null", "-e"]);
     command.arg(format!("inject=fsync,fdatasync:delay_exit={}", longer.as_micros())).arg("--");
     command
+}
+
+/// Returns a wrapper command that injects `fault`, such as `signal=KILL` or `error=ENOSPC`, into
+/// each thread's `nth` use of each of the `calls`. If `only` is set, only calls on that path count.
+/// The standard error shows those calls.
+pub fn failing(calls: &str, only: Option<&Path>, fault: &str, nth: usize) -> Command {
+    let mut command = Command::new("strace");
+    command.args([
+        "-D",
+        "-f",
+        "-qq",
+        "-e",
+        &format!("trace={calls}"),
+        "-e",
+        &format!("inject={calls}:{fault}:when={nth}"),
+    ]);
+    command.args(only.map(|path| format!("--trace-path={}", path.display()))).arg("--");
+    command
+}
+
+/// Returns whether `strace` works, and prints that `test` is skipped if not.
+pub fn traceable(test: &str) -> bool {
+    untraceable().map(|why| println!("skipped: {test}: {why}")).is_none()
 }
 
 /// Returns the reason if `strace` does not work on this machine.

@@ -1,0 +1,150 @@
+//! Data directories that are damaged, or laid out or owned unusually. The advice must work, and
+//! must never destroy the last copy of the data.
+
+use std::fs;
+use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::path::Path;
+use std::process::{Command, Output};
+
+use bindery_tests::count::scaled;
+use bindery_tests::disk::SmallDisk;
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, binary};
+use bindery_tests::support::{eventually, fails, has, loaded, patience, people, succeeds, text};
+
+use crate::{IN_LOG, IN_STORE, RECOVER, copy, refusal, run, serves, small, survivor};
+
+const PAGE_BYTES: usize = 4096;
+/// The user `nobody`.
+const NOBODY: &str = "65534";
+
+/// Overwrites a part of the first entry.
+fn damage_log(node: &Node) {
+    let segment = node.data().join("raft/log/seg-00000000000000000000.log");
+    fs::File::options().write(true).open(segment).unwrap().write_all_at(b"damage", 48).unwrap();
+}
+
+#[test]
+fn the_only_node_outlives_a_damaged_log() {
+    let mut cluster = survivor();
+    let node = &mut cluster.nodes[0];
+    damage_log(node);
+    let advice = format!("move {} out of the data directory", node.data().join("raft").display());
+    for said in [refusal(node), text(&run(node, RECOVER))] {
+        has(&said, "entry 0 is damaged");
+        has(&said, &advice);
+        assert!(!said.contains("empty"), "{said}");
+    }
+    fs::rename(node.data().join("raft"), node.directory.join("damaged")).unwrap();
+    // Going on would lose writes, so that takes a command. A refusal leaves a blank identity.
+    (0..2).for_each(|_| has(&refusal(node), "identity and log are missing"));
+    succeeds(&run(node, RECOVER), "any writes after log index");
+    serves(&mut cluster, IN_STORE);
+}
+
+#[test]
+fn the_last_of_two_nodes_outlives_a_damaged_log() {
+    let mut cluster = loaded(ClusterOptions { nodes: 2, ..small() }, &people(IN_STORE));
+    cluster.equal_dumps();
+    cluster.nodes[0].stop();
+    cluster.nodes[1].kill();
+    let node = &mut cluster.nodes[0];
+    damage_log(node);
+    has(&refusal(node), &format!("if the other nodes are intact, empty {} and", node.data().display()));
+    fails(&run(node, RECOVER), "recover another node");
+    // The other files in the folder do not make the node a member.
+    fs::remove_dir_all(node.data().join("raft/log")).unwrap();
+    fs::remove_file(node.data().join("raft/identity")).unwrap();
+    has(&refusal(node), "may be from another cluster");
+    succeeds(&run(node, RECOVER), "any writes after log index");
+    serves(&mut cluster, IN_STORE);
+}
+
+#[test]
+fn a_damaged_page_is_harmless_or_named_as_the_cause() {
+    let mut cluster = survivor();
+    let (data, saved) = (cluster.nodes[0].data(), cluster.path().join("saved"));
+    fs::rename(&data, &saved).unwrap();
+    let intact = fs::read(saved.join("store/store")).unwrap();
+    let used = intact.chunks(PAGE_BYTES).enumerate().filter(|(_, page)| page.iter().any(|byte| *byte != 0));
+    let mut refusals = 0;
+    for (page, _) in used.step_by(scaled(4, 1)) {
+        copy(&saved, &data);
+        let mut bytes = intact.clone();
+        bytes[page * PAGE_BYTES + 40] ^= 1;
+        fs::write(data.join("store/store"), bytes).unwrap();
+        let output = run(&cluster.nodes[0], RECOVER);
+        if output.status.success() {
+            serves(&mut cluster, IN_STORE + IN_LOG);
+        } else {
+            fails(&output, "recover another node, or restore a backup");
+            has(&text(&output), "block ");
+            refusals += 1;
+        }
+        cluster.nodes[0].wipe();
+    }
+    assert!(refusals > 0);
+}
+
+#[test]
+fn a_wrong_path_is_left_as_it_was() {
+    let cluster = ProcessCluster::prepare(small());
+    fails(&run(&cluster.nodes[0], RECOVER), "nothing to recover");
+    assert!(!cluster.nodes[0].data().exists());
+}
+
+fn replace_contents(folder: &Path, from: &Path) {
+    assert!(Command::new("find").arg(folder).args(["-mindepth", "1", "-delete"]).status().unwrap().success());
+    copy(&from.join("."), folder);
+}
+
+#[test]
+fn a_store_on_its_own_disk_is_recovered_through_a_copy() {
+    let mut cluster = survivor();
+    let (data, aside) = (cluster.nodes[0].data(), cluster.path().join("aside"));
+    copy(&data, &aside);
+    let _disk = match SmallDisk::mount(data.join("store"), 128) {
+        Ok(disk) => disk,
+        Err(why) => return println!("skipped: a_store_on_its_own_disk_is_recovered_through_a_copy: {why}"),
+    };
+    replace_contents(&data.join("store"), &aside.join("store"));
+    fails(&run(&cluster.nodes[0], RECOVER), "is a mount point");
+    serves(&mut cluster, IN_STORE + IN_LOG);
+
+    fs::remove_dir_all(&aside).unwrap();
+    copy(&data, &aside);
+    succeeds(&run(&cluster.nodes[0], &[RECOVER, &["--data", aside.to_str().unwrap()]].concat()), "new cluster");
+    ["raft", "store"].iter().for_each(|part| replace_contents(&data.join(part), &aside.join(part)));
+    serves(&mut cluster, IN_STORE + IN_LOG + 1);
+}
+
+fn chown(path: &Path) -> Output {
+    Command::new("chown").args(["-R", NOBODY]).arg(path).output().unwrap()
+}
+
+#[test]
+fn a_node_says_how_to_take_back_files_from_root() {
+    if !rustix::process::geteuid().is_root() {
+        return println!("skipped: a_node_says_how_to_take_back_files_from_root: it needs root");
+    }
+    let mut cluster = survivor();
+    fs::set_permissions(cluster.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    assert!(chown(cluster.path()).status.success());
+    // That user may be unable to reach the binary where it was built.
+    let program = cluster.path().join("bindery");
+    fs::hard_link(binary(), &program).or_else(|_| fs::copy(binary(), &program).map(drop)).unwrap();
+    let node = &mut cluster.nodes[0];
+    succeeds(&run(node, RECOVER), "new cluster");
+    node.program = program;
+    let start = |node: &mut Node| {
+        let mut command = Command::new("setpriv");
+        command.args(["--reuid", NOBODY]);
+        node.start_behind(command);
+    };
+    start(node);
+    eventually(node, Node::has_exited);
+    node.kill();
+    has(&node.output(), &format!("chown -R {NOBODY} {}", node.data().display()));
+    assert!(chown(&node.data()).status.success());
+    start(node);
+    cluster.wait_ready(patience());
+}
