@@ -6,6 +6,7 @@ use bindery_proto::raft as wire;
 use bindery_proto::raft::change_reply::Result as Outcome;
 use tokio::time::Duration;
 
+use super::hello::likeliest_leader;
 use super::upkeep::{CHANGE_TIMEOUT, POLL_INTERVAL};
 use crate::codec::member_to_wire;
 use crate::state::inner::Inner;
@@ -63,7 +64,9 @@ impl Inner {
         }
         // The leader may be unable to reach this node, so ask the others who leads.
         let answers = self.ask_around(running).await;
-        let (address, leader) = answers.iter().find(|(address, hello)| hello.leader_address == **address)?;
+        let leads = |address: &String| answers.get(address).is_some_and(|hello| hello.leader_address == *address);
+        let address = likeliest_leader(answers.values().filter(|hello| leads(&hello.leader_address)))?;
+        let leader = answers.get(address)?;
         let request = wire::ChangeRequest {
             change: Some(wire::change_request::Change::Readdress(member_to_wire(&member))),
             timeout_ms: u64::try_from(CHANGE_TIMEOUT.as_millis()).unwrap_or(u64::MAX),

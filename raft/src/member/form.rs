@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use tokio::time::{Duration, Instant};
 use wire::join_reply::Result as Joined;
 
-use super::hello::ASK_TIMEOUT;
+use super::hello::{ASK_TIMEOUT, likeliest_leader};
 use crate::clock::random_16;
 use crate::codec::{member_to_wire, need, sixteen};
 use crate::data_dir::identity::Membership;
@@ -138,8 +138,7 @@ fn join_address(answers: &[Answer], configured: usize) -> Option<&str> {
     if let Some(id) = members.iter().map(|a| &a.reply.cluster_id).find(|id| size(id) * 2 > configured) {
         members.retain(|a| a.reply.cluster_id == *id);
     }
-    let leader = members.iter().map(|a| &a.reply.leader_address).find(|address| !address.is_empty());
-    leader.or(members.first().map(|a| &a.peer.address)).map(String::as_str)
+    likeliest_leader(members.iter().map(|a| &a.reply)).or(members.first().map(|a| a.peer.address.as_str()))
 }
 
 /// Bootstraps the cluster on the first founder. All founders must have answered, and no peer that
@@ -249,6 +248,11 @@ mod tests {
         assert_eq!(joins(&[("a", ""), ("a", "p7")]).unwrap(), "p7");
         // After a recovery, a node of the old cluster may still run.
         assert_eq!(joins(&[("old", ""), ("new", "p1")]).unwrap(), "p1");
+    }
+
+    #[test]
+    fn a_deposed_leader_does_not_draw_a_node_away_from_the_present_one() {
+        assert_eq!(joins(&[("a", "p0"), ("a", "p2"), ("a", "p2"), ("a", "p2")]).unwrap(), "p2");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The client side of the `Meeting` service.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bindery_proto::raft as wire;
@@ -16,6 +17,13 @@ use crate::types::Member;
 
 /// The timeout of a single request.
 pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the address of the leader that most `replies` name, or the first such. A leader that is
+/// cut off from its quorum still names itself, and can commit nothing.
+pub(super) fn likeliest_leader<'a>(replies: impl Iterator<Item = &'a wire::HelloReply>) -> Option<&'a str> {
+    let named: Vec<&str> = replies.map(|reply| reply.leader_address.as_str()).filter(|at| !at.is_empty()).collect();
+    named.iter().copied().min_by_key(|leader| Reverse(named.iter().filter(|other| *other == leader).count()))
+}
 
 impl Inner {
     pub(super) fn meeting(&self, address: &str) -> Result<MeetingClient<Channel>, String> {
