@@ -125,7 +125,6 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     // Try the ports before forming a cluster, so that a conflict leaves no state behind. Keep them
     // closed until the node can answer: a fetch may take long, and clients must try another node.
     drop(open_listeners(&config).await?);
-    data_dir::create_parts(&config.data).map_err(|source| LockError::Io { path: config.data.clone(), source })?;
 
     let fetcher = Arc::new(Fetcher::new(config.name.clone(), config.peers.clone(), network.clone()));
     if let Some(id) = bindery_raft::stored_cluster_id(&raft) {
@@ -263,6 +262,7 @@ async fn open_directory(
     tracing::info!("Bindery {}{BUILD}", env!("CARGO_PKG_VERSION"));
     // A slip in a relative path, or a stray character, starts an empty directory.
     tracing::info!("data in {:?}", std::path::absolute(&config.data).as_ref().unwrap_or(&config.data));
+    data_dir::create_parts(&config.data).map_err(|source| LockError::Io { path: config.data.clone(), source })?;
     let folder = config.data.join("store");
     let has_peers = config.has_peers();
     let open = || -> Result<_, DirectoryError> {
@@ -282,7 +282,7 @@ async fn open_directory(
     opened.map_err(|source| RunError::Directory { folder, advice: repair::advice(&source, has_peers), source })
 }
 
-/// Adds advice to an error about the log. Without peers, the store may be the only copy of the data.
+/// Adds advice to an error about the log. Without peers, the store may be the only copy.
 fn with_advice(source: StartError, config: &Config) -> RunError {
     let advice = match source {
         StartError::Damaged { .. } if config.has_peers() => format!(
@@ -291,7 +291,8 @@ fn with_advice(source: StartError, config: &Config) -> RunError {
             config.data.display()
         ),
         StartError::NotMember { .. } if config.has_peers() => {
-            "its store may be from another cluster: move \"store\" away too, and the node copies the data from its peers"
+            "its store may be from another cluster: if the other nodes are intact, move \"store\" away too, and the node \
+             copies their data; otherwise see \"bindery recover\""
                 .to_owned()
         }
         StartError::Damaged { .. } | StartError::NotMember { .. } => format!(

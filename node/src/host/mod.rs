@@ -2,9 +2,9 @@
 //!
 //! * Memory: `memory_limit` detects how much there is, and `memory` divides the node's share.
 //!   `units` parses and formats sizes.
-//! * Files: `disk` measures space and syncs folders, `lock` locks the data directory, `owner` finds
-//!   other users' files in it, `work_folder` holds temporary files, `descriptors` raises the limit
-//!   on open files, and `secrets` checks who can read keys.
+//! * Files: `disk` measures space and syncs folders, `lock` locks the data directory, `owner`
+//!   finds other users' files in it, `work_folder` holds temporary files, `descriptors` raises the
+//!   limit on open files, and `secrets` checks who can read keys.
 //! * Processor: `client_threads` serves connections, `relay` runs consensus, `background` runs
 //!   low-priority threads, `runtime` configures the runtimes, `prefetch` fills the caches, `queue`
 //!   orders costly work, and `process` reports usage.

@@ -36,8 +36,8 @@ pub fn slow_syncs(longer: Duration) -> Command {
 }
 
 /// Returns a wrapper command that injects `fault`, such as `signal=KILL` or `error=ENOSPC`, into
-/// each thread's `nth` use of each of the `calls`. If `only` is set, only calls on that path count.
-/// The standard error shows those calls.
+/// each thread's `nth` use of each of the `calls`. If `only` is set, only calls on that path
+/// count. The standard error shows those calls.
 pub fn failing(calls: &str, only: Option<&Path>, fault: &str, nth: usize) -> Command {
     let mut command = Command::new("strace");
     command.args([

@@ -1,5 +1,5 @@
-//! Finds the names that a power failure could undo. A name is durable only once its folder has been
-//! synced, although many file systems save it earlier.
+//! Finds the names that a power failure could undo. A name is durable only once its folder has
+//! been synced, although many file systems save it earlier.
 
 use std::path::{Path, PathBuf};
 

@@ -457,8 +457,8 @@ impl Directory {
         self.0.current.load().state.load.as_ref().map(|load| load.index)
     }
 
-    /// Returns whether a bulk load's store awaits its log entry. Only then can [`Directory::apply`]
-    /// change what the next start finds, without a checkpoint.
+    /// Returns whether a bulk load's store awaits its log entry. Only then can
+    /// [`Directory::apply`] change what the next start finds, without a checkpoint.
     ///
     /// # Errors
     /// Fails if the folder cannot be read.
