@@ -40,6 +40,13 @@ pub enum RunError {
     /// The data directory is in use or cannot be used.
     #[error(transparent)]
     Lock(#[from] LockError),
+    /// The folders of the log and the store cannot be created.
+    #[error("{data}: {source}", data = data.display())]
+    Parts {
+        data: PathBuf,
+        #[source]
+        source: std::io::Error,
+    },
     /// An interrupted restore has left the data directory incomplete.
     #[error(transparent)]
     RestoreCutOff(#[from] data_dir::RestoreCutOff),
@@ -61,7 +68,7 @@ pub enum RunError {
         /// What the administrator can do.
         advice: &'static str,
     },
-    /// The log or the node's identity is damaged or missing.
+    /// The log or the node's identity is damaged or missing, or does not fit the store.
     #[error("{source}\n{advice}")]
     Log {
         #[source]
@@ -262,7 +269,7 @@ async fn open_directory(
     tracing::info!("Bindery {}{BUILD}", env!("CARGO_PKG_VERSION"));
     // A slip in a relative path, or a stray character, starts an empty directory.
     tracing::info!("data in {:?}", std::path::absolute(&config.data).as_ref().unwrap_or(&config.data));
-    data_dir::create_parts(&config.data).map_err(|source| LockError::Io { path: config.data.clone(), source })?;
+    data_dir::create_parts(&config.data).map_err(|source| RunError::Parts { data: config.data.clone(), source })?;
     let folder = config.data.join("store");
     let has_peers = config.has_peers();
     let open = || -> Result<_, DirectoryError> {
@@ -285,7 +292,7 @@ async fn open_directory(
 /// Adds advice to an error about the log. Without peers, the store may be the only copy.
 fn with_advice(source: StartError, config: &Config) -> RunError {
     let advice = match source {
-        StartError::Damaged { .. } if config.has_peers() => format!(
+        StartError::Damaged { .. } | StartError::Gap { .. } if config.has_peers() => format!(
             "this node must be rebuilt: if the other nodes are intact, empty {} and start it again, and the cluster will \
              replace it; otherwise see \"bindery recover\"",
             config.data.display()
@@ -295,9 +302,12 @@ fn with_advice(source: StartError, config: &Config) -> RunError {
              copies their data; otherwise see \"bindery recover\""
                 .to_owned()
         }
-        StartError::Damaged { .. } | StartError::NotMember { .. } => format!(
-            "its store may be the only copy of the data, so do not delete it; {}",
-            data_dir::without_log_advice(&config.data)
+        StartError::Damaged { .. } | StartError::NotMember { .. } => {
+            "this may be the only copy of the data, so do not delete it; \"bindery recover\" keeps what is left".to_owned()
+        }
+        StartError::Gap { .. } => format!(
+            "put the right store back at {}, or restore a backup into an empty data directory",
+            config.data.join("store").display()
         ),
         _ => return source.into(),
     };

@@ -9,7 +9,7 @@ pub enum StartError {
     #[error("configuration: {0}")]
     Options(String),
     /// The data directory belongs to another node.
-    #[error("{dir}: this directory belongs to node {found:?}, but this node is configured as {configured:?}; give each node its own directory", dir = dir.display())]
+    #[error("{dir}: this directory belongs to node {found:?}, but this node is configured as {configured:?}; set its id to {found:?}, or give it a directory of its own", dir = dir.display())]
     OtherNode {
         /// The data directory.
         dir: PathBuf,
@@ -32,17 +32,15 @@ pub enum StartError {
     },
     /// The identity file or the log is corrupt or missing. The remedy depends on whether other
     /// nodes have the data, so the caller names it.
-    #[error("{dir}: {why}", dir = dir.display())]
+    #[error("{path}: {why}", path = path.display())]
     Damaged {
-        /// The data directory.
-        dir: PathBuf,
+        /// The file or directory concerned.
+        path: PathBuf,
         /// A description of the damage.
         why: String,
     },
     /// The state is older than the start of the log.
-    #[error(
-        "the store is older than the log, and entries {first} to {last} are in neither; recover another node, or restore a backup"
-    )]
+    #[error("the store is missing or older than the log: entries {first} to {last} are in neither")]
     Gap {
         /// The first missing index.
         first: u64,

@@ -20,7 +20,7 @@ use crate::host::disk::is_mount_point;
 use crate::host::{lock, work_folder};
 use crate::replica::data_dir::{
     BEFORE_RECOVERY, PARTS, RECOVERED, RECOVERING, RestoreCutOff, commit_recovery, finish_recovery,
-    restore_was_interrupted, without_log_advice,
+    restore_was_interrupted,
 };
 use crate::replica::machine::{DirectoryMachine, Fetch, Sources};
 use crate::replica::options::{directory_options, raft_options};
@@ -92,7 +92,12 @@ fn recover(config: &Config) -> Result<u64, AnyError> {
     let data = &config.data;
     // Locking would create a data directory at a mistyped path.
     if !data.join("store").is_dir() && !data.join(RECOVERED).is_dir() {
-        return Err(nothing_in(data));
+        let store = data.join("store");
+        return Err(format!(
+            "{} is missing, so there is nothing to recover; check the setting \"data\"",
+            store.display()
+        )
+        .into());
     }
     let _lock = lock::data_directory(data)?;
     let unfinished = |error| format!("{}: {error}; run the command again to complete the recovery", data.display());
@@ -104,14 +109,13 @@ fn recover(config: &Config) -> Result<u64, AnyError> {
             let _ = work_folder::remove(&making);
             return Err(format!("{why}\nnothing was changed").into());
         }
+        for link in PARTS.map(|part| data.join(part)).into_iter().filter(|part| part.is_symlink()) {
+            output::note(&format!("{} is no longer a link: its old target keeps the old data", link.display()));
+        }
         commit_recovery(data).map_err(unfinished)?;
     }
     finish_recovery(data).map_err(unfinished)?;
     Ok(open(&data.join("store"), config)?.view().applied_index())
-}
-
-fn nothing_in(data: &Path) -> AnyError {
-    format!("{} holds no directory, so there is nothing to recover; check the setting \"data\"", data.display()).into()
 }
 
 /// Refuses a data directory in which the new data could not replace the old.
@@ -153,7 +157,7 @@ fn build(config: &Config, making: &Path) -> Result<(), AnyError> {
     }
     replay(&directory, config)?;
     if !directory.view().settings().is_bootstrapped() {
-        return Err(nothing_in(&config.data));
+        return Err(format!("{} is empty, so there is nothing to recover; {ELSEWHERE}", folder.display()).into());
     }
     let mut snapshot = Snapshot { reader: directory.snapshot().map_err(explain)?, piece: Vec::new(), at: 0 };
     if let Err(why) = restore::fill(&mut snapshot, &Config { data: making.to_owned(), ..config.clone() }) {
@@ -190,20 +194,35 @@ fn replay(directory: &Directory, config: &Config) -> Result<(), AnyError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
     let options = raft_options(config);
-    let why = match runtime.block_on(apply_whole_log(&options, Arc::new(machine), &SystemRandomness)) {
-        Ok(_) => return Ok(()),
-        Err(StartError::NotMember { .. }) => {
-            if let index @ 1.. = directory.view().applied_index() {
-                let (index, data) = (grouped(index), config.data.display());
-                output::note(&format!("{data} has no log, so any writes after log index {index} are lost"));
-            }
-            return Ok(());
-        }
-        Err(error @ StartError::Damaged { .. }) => error.to_string(),
-        Err(StartError::Removed { .. }) => "this node was removed from its cluster, so its data may be old".to_owned(),
-        Err(error) => return Err(error.into()),
+    let loss = match runtime.block_on(apply_whole_log(&options, Arc::new(machine), &SystemRandomness)) {
+        Ok(false) => return Ok(()),
+        Ok(true) => "has lost the end of its log, so the writes",
+        Err(StartError::NotMember { .. }) => "has no log, so any writes",
+        Err(error) => return Err(advise(&error, &config.data).into()),
     };
-    Err(format!("{why}; {ELSEWHERE}\nas a last resort, {}", without_log_advice(&config.data)).into())
+    if let index @ 1.. = directory.view().applied_index() {
+        output::note(&format!("{} {loss} after log index {} are lost", config.data.display(), grouped(index)));
+    }
+    Ok(())
+}
+
+/// Says why the log cannot be replayed, and what else there is to try.
+fn advise(error: &StartError, data: &Path) -> String {
+    let last_resort = format!(
+        "as a last resort, move {} out of the data directory and run this command again: that keeps the store's last \
+         checkpoint, and loses the writes after it",
+        data.join("raft").display()
+    );
+    match error {
+        StartError::Damaged { .. } | StartError::Gap { first: 1.., .. } => {
+            format!("{error}; {ELSEWHERE}\n{last_resort}")
+        }
+        StartError::Gap { .. } => format!("{error}; {ELSEWHERE}"),
+        StartError::Removed { .. } => {
+            format!("this node was removed from its cluster, so its data may be old; {ELSEWHERE}\n{last_resort}")
+        }
+        _ => error.to_string(),
+    }
 }
 
 /// Fails every fetch, because no other node is left.

@@ -18,7 +18,12 @@ pub const BEFORE_RECOVERY: &str = "before-recovery";
 /// Creates the [`PARTS`] durably. A sync of the log would be in vain if a power failure could
 /// remove its folder.
 pub fn create_parts(data: &Path) -> io::Result<()> {
-    PARTS.iter().try_for_each(|part| std::fs::create_dir_all(data.join(part)))?;
+    for part in PARTS.map(|part| data.join(part)) {
+        if part.is_symlink() && !part.exists() {
+            return Err(io::Error::other(format!("the target of {} is missing: is its disk mounted?", part.display())));
+        }
+        std::fs::create_dir_all(part)?;
+    }
     sync_folder(data)
 }
 
@@ -64,15 +69,6 @@ pub fn restore_was_interrupted(data: &Path) -> bool {
 #[derive(Debug, thiserror::Error)]
 #[error("a restore into {data} was interrupted: run \"bindery restore\" again", data = .0.display())]
 pub struct RestoreCutOff(pub PathBuf);
-
-/// Says how to go on without a usable log, if no other node can supply the data.
-pub fn without_log_advice(data: &Path) -> String {
-    format!(
-        "to keep the store's last checkpoint and lose the writes after it, move {} out of the data directory, if it \
-         exists, and run \"bindery recover\"",
-        data.join("raft").display()
-    )
-}
 
 #[cfg(test)]
 mod tests {

@@ -108,9 +108,13 @@ pub fn advice(error: &DirectoryError, has_peers: bool) -> &'static str {
             "a newer version of Bindery has written this store: start that version"
         }
         _ if has_peers => {
-            "if the disk is damaged, stop this node, empty its data directory and start it again: the cluster replaces it"
+            "if the disk is damaged and the other nodes are intact, stop this node, empty its data directory and start \
+             it again: the cluster replaces it"
         }
-        _ => "if the disk is damaged, move the data directory away and use \"bindery restore\" with your latest backup",
+        _ => {
+            "if the disk is damaged, move \"store\" out of the data directory and start again, because the log may be \
+             able to rebuild it; if not, move the data directory away and use \"bindery restore\" with your latest backup"
+        }
     }
 }
 

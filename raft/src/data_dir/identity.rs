@@ -87,7 +87,7 @@ impl IdentityStore {
         randomness: &dyn Randomness,
     ) -> Result<IdentityStore, StartError> {
         let io_error = |source| StartError::Io { path: directory.to_owned(), source };
-        let damaged = |why: String| StartError::Damaged { dir: directory.to_owned(), why };
+        let damaged = |why: String| StartError::Damaged { path: directory.to_owned(), why };
         files.create_directory(directory).map_err(io_error)?;
         let Some(bytes) = read(&*files, &directory.join(FILE)).map_err(io_error)? else {
             if has_log(&*files, directory).map_err(io_error)? {

@@ -9,7 +9,7 @@ use openraft::storage::RaftLogStorageExt;
 use super::identity::{IdentityStore, Membership};
 use super::plan::{FIRST_FOUNDER_ID, Plan};
 use crate::error::StartError;
-use crate::log::{LogError, LogIdentity, LogStore, StoreOptions};
+use crate::log::{LogError, LogIdentity, LogStore, Salvaged, StoreOptions};
 use crate::machine::Machine;
 use crate::options::Options;
 use crate::types::{Entry, log_id, make_log_id};
@@ -18,13 +18,8 @@ fn log_path(options: &Options) -> PathBuf {
     options.data_dir.join("log")
 }
 
-/// Opens a member's log.
-pub(crate) fn open_log(
-    options: &Options,
-    identity: &mut IdentityStore,
-    member: Membership,
-) -> Result<LogStore, StartError> {
-    let store = StoreOptions {
+fn store_options(options: &Options) -> StoreOptions {
+    StoreOptions {
         kind: options.log,
         inline: options.blocking.is_inline(),
         files: options.files.clone(),
@@ -32,24 +27,37 @@ pub(crate) fn open_log(
         segment_bytes: options.segment_bytes,
         tail_cache_bytes: options.tail_cache_bytes,
         fatal: options.fatal.clone(),
-    };
+    }
+}
+
+fn start_error(error: LogError) -> StartError {
+    match error {
+        LogError::Damaged { path, why } => StartError::Damaged { path, why },
+        LogError::OtherKind { path, found } => {
+            let kind = format!("{found:?}").to_lowercase();
+            StartError::Options(format!(
+                "{} is a log of another kind, and nothing is lost: set raft.log = \"{kind}\" again",
+                path.display()
+            ))
+        }
+        LogError::Io { path, source } => StartError::Io { path, source },
+    }
+}
+
+/// Opens what is left of the log. See [`LogStore::salvage`].
+pub(super) fn salvage_log(options: &Options) -> Result<Salvaged, StartError> {
+    LogStore::salvage(&log_path(options), store_options(options)).map_err(start_error)
+}
+
+/// Opens a member's log.
+pub(crate) fn open_log(
+    options: &Options,
+    identity: &mut IdentityStore,
+    member: Membership,
+) -> Result<LogStore, StartError> {
     let log_identity = LogIdentity { cluster_id: member.cluster_id, node_id: member.node_id };
-    let log =
-        LogStore::open(&log_path(options), log_identity, identity.get().log_in_use, store).map_err(
-            |error| match error {
-                LogError::Damaged { path, why } => {
-                    StartError::Damaged { dir: options.data_dir.clone(), why: format!("{}: {why}", path.display()) }
-                }
-                LogError::OtherKind { path, found } => {
-                    let kind = format!("{found:?}").to_lowercase();
-                    StartError::Options(format!(
-                        "{} is a log of another kind, and nothing is lost: set raft.log = \"{kind}\" again",
-                        path.display()
-                    ))
-                }
-                LogError::Io { path, source } => StartError::Io { path, source },
-            },
-        )?;
+    let log = LogStore::open(&log_path(options), log_identity, identity.get().log_in_use, store_options(options));
+    let log = log.map_err(start_error)?;
     // This id may vote from now on, so it must never start without its log.
     identity
         .update(|i| i.log_in_use = true)
@@ -57,15 +65,22 @@ pub(crate) fn open_log(
     Ok(log)
 }
 
-/// Removes what contradicts the machine's state from the log of node `me`. Must precede any use of
-/// the log's entries.
+/// Removes what contradicts the machine's state from the log of node `me`, and checks that the log
+/// continues that state. Must precede any use of the log's entries.
 pub(crate) async fn reconcile_log(
     options: &Options,
     log: &LogStore,
     machine: &dyn Machine,
     me: u64,
 ) -> Result<(), StartError> {
-    let Some(applied) = machine.applied().position else { return Ok(()) };
+    let applied = machine.applied().position;
+    let first = applied.as_ref().map_or(0, |position| position.index + 1);
+    if let (Some(purged), _) = log.range()
+        && purged.index >= first
+    {
+        return Err(StartError::Gap { first, last: purged.index });
+    }
+    let Some(applied) = applied else { return Ok(()) };
     log.reconcile(log_id(&applied), me).await.map_err(|source| StartError::Io { path: log_path(options), source })
 }
 

@@ -6,13 +6,13 @@
 
 use std::sync::Arc;
 
-use super::identity::{self, IdentityStore};
-use super::log::{open_log, reconcile_log};
+use super::identity::{self, IdentityStore, Membership};
+use super::log::{open_log, reconcile_log, salvage_log};
 use crate::clock::Randomness;
 use crate::codec::hex;
 use crate::core::apply::committed;
 use crate::error::StartError;
-use crate::log::LogStore;
+use crate::log::Salvaged;
 use crate::machine::Machine;
 use crate::options::Options;
 
@@ -24,7 +24,8 @@ const BATCH_BYTES: usize = 1 << 20;
 /// # Errors
 /// Fails if the data directory does not belong to a member, or its log is corrupt.
 pub async fn log_origin(options: &Options, randomness: &dyn Randomness) -> Result<u64, StartError> {
-    let (log, _) = open_member_log(options, randomness)?;
+    let (mut identity, member) = open_member(options, randomness)?;
+    let log = open_log(options, &mut identity, member)?;
     let (purged, _) = log.range();
     log.close().await.map_err(|error| StartError::Core(error.to_string()))?;
     Ok(purged.map_or(0, |purged| purged.index))
@@ -36,37 +37,37 @@ pub fn stored_cluster_id(options: &Options) -> Option<String> {
     identity::peek(&*options.files, &options.data_dir).map(|member| hex(&member.cluster_id))
 }
 
-/// Returns the log and the member's id.
-fn open_member_log(options: &Options, randomness: &dyn Randomness) -> Result<(LogStore, u64), StartError> {
-    let mut identity = IdentityStore::open(options.files.clone(), &options.data_dir, &options.name, randomness)?;
-    let Some(member) = identity.get().member else {
-        return Err(StartError::NotMember { dir: options.data_dir.clone() });
-    };
-    Ok((open_log(options, &mut identity, member)?, member.node_id))
+fn open_member(options: &Options, randomness: &dyn Randomness) -> Result<(IdentityStore, Membership), StartError> {
+    let identity = IdentityStore::open(options.files.clone(), &options.data_dir, &options.name, randomness)?;
+    let member = identity.get().member.ok_or_else(|| StartError::NotMember { dir: options.data_dir.clone() })?;
+    Ok((identity, member))
 }
 
-/// Applies all log entries that `machine` has not applied yet. Returns the first index that the
-/// machine lacked and the last index that it has now.
+/// Applies all log entries that `machine` has not applied yet, even if the identity file is
+/// damaged or the log has lost its end. Returns whether the machine lacks entries of that end.
 ///
 /// # Errors
-/// Fails if the data directory does not belong to a member, its log is corrupt or starts after
-/// the machine's state, or the machine cannot apply an entry.
+/// Fails if the data directory does not belong to a member, its log is otherwise corrupt or starts
+/// after the machine's state, or the machine cannot apply an entry.
 pub async fn apply_whole_log(
     options: &Options,
     machine: Arc<dyn Machine>,
     randomness: &dyn Randomness,
-) -> Result<(u64, Option<u64>), StartError> {
-    let (log, me) = open_member_log(options, randomness)?;
-    reconcile_log(options, &log, &*machine, me).await?;
-    let failed = StartError::Core;
-    let first = machine.applied().position.map_or(0, |position| position.index + 1);
-    if let (Some(purged), _) = log.range()
-        && purged.index >= first
-    {
-        log.close().await.map_err(|error| failed(error.to_string()))?;
-        return Err(StartError::Gap { first, last: purged.index });
+) -> Result<bool, StartError> {
+    let member = match open_member(options, randomness) {
+        Ok((identity, _)) if !identity.get().log_in_use => return Ok(false),
+        Ok((_, member)) => Some(member),
+        Err(StartError::Damaged { .. }) => None,
+        Err(error) => return Err(error),
+    };
+    let Salvaged { log, identity, marked } = salvage_log(options)?;
+    if member.is_some_and(|member| (member.cluster_id, member.node_id) != (identity.cluster_id, identity.node_id)) {
+        let why = "the log belongs to another identity".to_owned();
+        return Err(StartError::Damaged { path: options.data_dir.clone(), why });
     }
-    let mut next = first;
+    reconcile_log(options, &log, &*machine, identity.node_id).await?;
+    let failed = StartError::Core;
+    let mut next = machine.applied().position.map_or(0, |position| position.index + 1);
     loop {
         let entries = log.read_some(next, u64::MAX, BATCH_BYTES).await.map_err(|error| failed(error.to_string()))?;
         let Some(last) = entries.last().map(|entry| entry.log_id.index) else { break };
@@ -76,5 +77,5 @@ pub async fn apply_whole_log(
         next = last + 1;
     }
     log.close().await.map_err(|error| failed(error.to_string()))?;
-    Ok((first, next.checked_sub(1)))
+    Ok(next < marked)
 }

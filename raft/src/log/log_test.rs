@@ -255,6 +255,27 @@ fn a_durable_record_that_the_disk_has_zeroed_is_detected() {
     }
 }
 
+#[test]
+fn a_lost_end_is_damage_but_can_be_salvaged() {
+    let (files, path) = (FaultyFiles::new(1), Path::new("/log"));
+    let options = || options(LogKind::Segmented, true, Arc::new(files.clone()));
+    let mut log = LogStore::open(path, IDENTITY, false, options()).unwrap();
+    // The third entry does not fit into the first segment.
+    log.store_committed(Some(make_log_id(1, 1, 2)));
+    assert!(append(&mut log, (0..3).map(|index| entry(1, index, 800)).collect()).now_or_never().unwrap());
+    drop(log);
+    files.remove(&path.join("seg-00000000000000000002.log")).unwrap();
+    for _ in 0..2 {
+        let error = LogStore::open(path, IDENTITY, true, options()).err().unwrap();
+        assert!(error.to_string().ends_with("lost its end, entries 2 to 2"), "{error}");
+        let salvaged = LogStore::salvage(path, options()).unwrap();
+        assert_eq!((salvaged.log.durable_index(), salvaged.marked), (Some(1), 3));
+        salvaged.log.close().now_or_never().unwrap().unwrap();
+    }
+    files.open(&path.join("mark"), false).unwrap().write_at(&[9], 0).unwrap();
+    assert!(LogStore::open(path, IDENTITY, true, options()).is_ok(), "a torn mark proves nothing");
+}
+
 /// The state that must survive a crash.
 #[derive(Default)]
 struct Model {
@@ -354,6 +375,8 @@ fn work(log: &mut LogStore, model: &mut Model, next: &mut impl FnMut(u64) -> u64
             let count = 1 + next(5);
             let new: Vec<Entry> = (0..count).map(|i| entry(model.term, end + i, next(400) as usize)).collect();
             model.entries.extend(new.iter().cloned());
+            // This raises the mark, which no crash or truncation may leave beyond the end.
+            log.store_committed(new.last().map(|entry| entry.log_id));
             let done = append(log, new).now_or_never().unwrap();
             if done {
                 model.acknowledged = model.entries.len();

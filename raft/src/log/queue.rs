@@ -19,6 +19,9 @@ const MAX_ROUND_BYTES: usize = 32 << 20;
 /// The commit index is stored at most this often. After every round, that would take most of the
 /// writer's user time.
 const COMMITTED_INTERVAL: Duration = Duration::from_millis(20);
+/// The mark is raised this often, if it lags. Errands do not wake the thread, so it also waits no
+/// longer than this.
+const MARK_INTERVAL: Duration = Duration::from_secs(1);
 /// After a slower round, the next one is no errand. Apply should go on during such a sync.
 const QUICK_ROUND: Duration = Duration::from_micros(500);
 
@@ -90,12 +93,9 @@ impl Queue {
 }
 
 fn serve(jobs: &Receiver<Job>, undone: &AtomicUsize, writer: &Mutex<Timed>) {
-    let mut patience = None;
+    let (mut patience, mut marked_at) = (None, Instant::now());
     loop {
-        let first = match patience {
-            Some(patience) => jobs.recv_timeout(patience),
-            None => jobs.recv().map_err(RecvTimeoutError::from),
-        };
+        let first = jobs.recv_timeout(patience.unwrap_or(MARK_INTERVAL.saturating_sub(marked_at.elapsed())));
         let mut writer = writer.blocking_lock();
         match first {
             Ok(first) => {
@@ -110,6 +110,11 @@ fn serve(jobs: &Receiver<Job>, undone: &AtomicUsize, writer: &Mutex<Timed>) {
             Err(RecvTimeoutError::Disconnected) => return,
         }
         patience = writer.store_committed();
+        if marked_at.elapsed() >= MARK_INTERVAL {
+            let Timed { writer, shared, .. } = &mut *writer;
+            writer.raise_mark(shared);
+            marked_at = Instant::now();
+        }
     }
 }
 

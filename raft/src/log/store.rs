@@ -5,12 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use openraft::EntryPayload;
+use openraft::{EntryPayload, LogIdOptionExt};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
-use super::backend::{LogError, LogIdentity, LogMeta, Opened, Record, SyncScope};
+use super::backend::{Backend, LogError, LogIdentity, LogMeta, Opened, Record, SyncScope};
 use super::epoch::Epoch;
+use super::mark::Mark;
 use super::queue::Queue;
 use super::segmented::SegmentedLog;
 use super::shared::{Shared, State};
@@ -58,6 +59,31 @@ fn kind_of(files: &dyn LogFiles, path: &Path) -> Option<LogKind> {
     }
 }
 
+/// Opens or creates the log in `path`, and verifies the entries that it has.
+fn open_backend(path: &Path, options: &StoreOptions) -> Result<(Opened, Mark), LogError> {
+    if let Some(found) = kind_of(&*options.files, path).filter(|found| *found != options.kind) {
+        return Err(LogError::OtherKind { path: path.to_owned(), found });
+    }
+    let opened = match options.kind {
+        LogKind::Split => {
+            let (store, body) = SledMeta::open(&path.join(SPLIT_META))?;
+            let (files, store) = (options.files.clone(), Box::new(store));
+            SegmentedLog::open_with_meta(files, path, options.segment_bytes, store, body.as_deref())?
+        }
+        LogKind::Sled => SledLog::open(path, options.sled_cache_bytes, options.segment_bytes)?,
+        LogKind::Segmented => SegmentedLog::open(options.files.clone(), path, options.segment_bytes)?,
+    };
+    Ok((opened, Mark::open(&*options.files, path).map_err(|e| LogError::io(path, e))?))
+}
+
+/// A log that [`LogStore::salvage`] has opened.
+pub(crate) struct Salvaged {
+    pub log: LogStore,
+    pub identity: LogIdentity,
+    /// The log once had the entries below this index, even if it ends earlier now.
+    pub marked: u64,
+}
+
 /// A handle to the log. Clones share the same log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
@@ -70,22 +96,15 @@ pub(crate) struct LogStore {
 impl LogStore {
     /// Opens or creates the log of `identity`. With `in_use`, a missing log is reported as damage.
     pub fn open(path: &Path, identity: LogIdentity, in_use: bool, options: StoreOptions) -> Result<LogStore, LogError> {
-        if let Some(found) = kind_of(&*options.files, path).filter(|found| *found != options.kind) {
-            return Err(LogError::OtherKind { path: path.to_owned(), found });
-        }
-        let Opened { backend, meta, last } = match options.kind {
-            LogKind::Split => {
-                let (store, body) = SledMeta::open(&path.join(SPLIT_META))?;
-                let (files, store) = (options.files.clone(), Box::new(store));
-                SegmentedLog::open_with_meta(files, path, options.segment_bytes, store, body.as_deref())?
-            }
-            LogKind::Sled => SledLog::open(path, options.sled_cache_bytes, options.segment_bytes)?,
-            LogKind::Segmented => SegmentedLog::open(options.files.clone(), path, options.segment_bytes)?,
-        };
-        let mut meta = match meta {
+        let (Opened { backend, meta, last }, mark) = open_backend(path, &options)?;
+        let meta = match meta {
             Some(meta) => {
                 if meta.identity != Some(identity) {
                     return Err(LogError::damaged(path, "this log belongs to another identity"));
+                }
+                if last.next_index() < mark.next_index() {
+                    let (from, to) = (last.next_index(), mark.next_index() - 1);
+                    return Err(LogError::damaged(path, format!("the log has lost its end, entries {from} to {to}")));
                 }
                 meta
             }
@@ -99,6 +118,28 @@ impl LogStore {
                 meta
             }
         };
+        Self::start(path, backend, Writer { meta, mark, last, failed: None }, options)
+    }
+
+    /// Opens an existing log, whoever owns it and even if it has lost its end. A node must not
+    /// vote with such a log.
+    pub fn salvage(path: &Path, options: StoreOptions) -> Result<Salvaged, LogError> {
+        let (Opened { backend, meta, last }, mark) = open_backend(path, &options)?;
+        let Some(meta @ LogMeta { identity: Some(identity), .. }) = meta else {
+            return Err(LogError::damaged(path, "the log of this node is lost"));
+        };
+        let marked = mark.next_index();
+        let log = Self::start(path, backend, Writer { meta, mark, last, failed: None }, options)?;
+        Ok(Salvaged { log, identity, marked })
+    }
+
+    fn start(
+        path: &Path,
+        backend: Box<dyn Backend>,
+        mut writer: Writer,
+        options: StoreOptions,
+    ) -> Result<LogStore, LogError> {
+        let (meta, last) = (&mut writer.meta, writer.last);
         // The stored commit index may refer to entries that never became durable here.
         meta.committed = meta.committed.min(last);
         let state = State {
@@ -118,7 +159,6 @@ impl LogStore {
             epoch: Epoch::default(),
             stall: Stall::default(),
         });
-        let writer = Writer { meta, last, failed: None };
         let mode = if options.inline {
             Mode::Inline(Mutex::new(writer))
         } else {
@@ -139,6 +179,7 @@ impl LogStore {
                 let mut writer = writer.lock();
                 writer.process(&self.shared, vec![job]);
                 writer.store_committed(&self.shared);
+                writer.raise_mark(&self.shared);
                 Ok(())
             }
         }
@@ -260,7 +301,7 @@ impl LogStore {
         *self.shared.durable.borrow()
     }
 
-    /// See [`super::backend::Backend::purge_boundary`].
+    /// See [`Backend::purge_boundary`].
     pub fn purge_boundary(&self, upto: u64, retain_bytes: u64) -> Option<u64> {
         self.shared.backend.purge_boundary(upto, retain_bytes)
     }

@@ -2,10 +2,12 @@
 
 use std::io;
 
+use openraft::LogIdOptionExt;
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 
 use super::backend::{LogMeta, Record, SyncScope};
+use super::mark::Mark;
 use super::shared::Shared;
 use crate::types::{LogId, TC, Vote};
 
@@ -43,6 +45,7 @@ impl Waiting {
 /// The writer's private state.
 pub(super) struct Writer {
     pub meta: LogMeta,
+    pub mark: Mark,
     /// The last entry written, which may not be synced yet.
     pub last: Option<LogId>,
     /// The first write error. Nothing is written after it.
@@ -94,6 +97,7 @@ impl Writer {
                     Waiting::Done(done).complete(result);
                 }
                 Job::Stop { done } => {
+                    self.raise_mark(shared);
                     round.scope = SyncScope { entries: true, meta: true };
                     round.waiting.push(Waiting::Done(done));
                     stop = true;
@@ -118,6 +122,7 @@ impl Writer {
     }
 
     fn truncate(&mut self, shared: &Shared, from: u64) -> io::Result<()> {
+        self.mark.lower(from)?;
         shared.backend.truncate_from(from)?;
         self.last = shared.set_truncated();
         shared.set_durable(self.last);
@@ -144,6 +149,15 @@ impl Writer {
             self.meta.committed = shared.committed();
             // `guard` reports failures, and no caller waits for this write.
             let _ = self.guard(shared, |w| shared.backend.set_meta(&w.meta));
+        }
+    }
+
+    /// Moves the mark past the entries that are both durable and committed. Versions without a
+    /// mark never truncate those, so it stays true while one of them runs.
+    pub fn raise_mark(&mut self, shared: &Shared) {
+        let next_index = self.last.next_index().min(shared.committed().next_index());
+        if next_index > self.mark.next_index() {
+            let _ = self.guard(shared, |w| w.mark.raise(next_index));
         }
     }
 

@@ -39,8 +39,10 @@ fn recovery_refuses_a_store_that_is_older_than_the_log() {
         purge_past(node, index(node, "applied"), 400);
     });
     let config = cluster.nodes[0].directory.join("bindery.toml");
-    let output = bindery(&["recover", "--force-new-cluster", "--config"]).arg(config).output().unwrap();
-    fails(&output, "the store is older than the log");
+    let output = bindery(&["recover", "--force-new-cluster", "--config"]).arg(&config).output().unwrap();
+    fails(&output, "the store is missing or older than the log");
+    let output = bindery(&["serve", "--config"]).arg(config).output().unwrap();
+    fails(&output, "put the right store back");
 }
 
 #[test]

@@ -3,13 +3,14 @@
 
 use std::fs;
 use std::os::unix::fs::{FileExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
 use bindery_tests::disk::SmallDisk;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, binary};
-use bindery_tests::support::{eventually, fails, has, loaded, patience, people, succeeds, text};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::support::{eventually, fails, has, loaded, patience, people, succeeds, text, wait_until};
 
 use crate::{IN_LOG, IN_STORE, RECOVER, copy, refusal, run, serves, small, survivor};
 
@@ -17,10 +18,86 @@ const PAGE_BYTES: usize = 4096;
 /// The user `nobody`.
 const NOBODY: &str = "65534";
 
+fn segment(node: &Node) -> PathBuf {
+    node.data().join("raft/log/seg-00000000000000000000.log")
+}
+
 /// Overwrites a part of the first entry.
 fn damage_log(node: &Node) {
-    let segment = node.data().join("raft/log/seg-00000000000000000000.log");
-    fs::File::options().write(true).open(segment).unwrap().write_all_at(b"damage", 48).unwrap();
+    fs::File::options().write(true).open(segment(node)).unwrap().write_all_at(b"damage", 48).unwrap();
+}
+
+/// Adds the people `kept` and `lost`, and kills the node once it has marked its log.
+fn write_and_kill(node: &mut Node) {
+    let mut client = Client::admin(node.ldap).unwrap();
+    ["kept", "lost"].iter().for_each(|uid| drop(client.add_person(SUFFIX, uid).unwrap().ok()));
+    let bytes = fs::read(segment(node)).unwrap();
+    // The record's index follows its magic number and length.
+    let header = bytes[..offset_of_lost(&bytes)].windows(4).rposition(|word| word == &bytes[..4]).unwrap();
+    let index = |bytes: &[u8]| bytes.first_chunk().map(|word| u64::from_le_bytes(*word));
+    let mark = node.data().join("raft/log/mark");
+    wait_until("the log is marked", || index(&fs::read(&mark).unwrap()) > index(&bytes[header + 8..]));
+    node.kill();
+}
+
+fn offset_of_lost(segment: &[u8]) -> usize {
+    segment.windows(8).position(|text| text == b"uid=lost").unwrap()
+}
+
+fn cut_log(node: &Node) {
+    let length = offset_of_lost(&fs::read(segment(node)).unwrap());
+    fs::File::options().write(true).open(segment(node)).unwrap().set_len(length as u64).unwrap();
+}
+
+#[test]
+fn the_only_node_reports_the_lost_end_of_its_log_and_keeps_the_rest() {
+    let mut cluster = loaded(small(), &people(IN_STORE));
+    let node = &mut cluster.nodes[0];
+    write_and_kill(node);
+    cut_log(node);
+    has(&refusal(node), "the log has lost its end");
+    succeeds(&run(node, RECOVER), "has lost the end of its log, so the writes after log index");
+    serves(&mut cluster, IN_STORE + 1);
+}
+
+/// With its vote, the node that has missed the write would lead, and undo it.
+#[test]
+fn a_voter_that_has_lost_the_end_of_its_log_does_not_vote() {
+    let mut cluster = loaded(ClusterOptions { nodes: 3, ..small() }, &people(IN_STORE));
+    cluster.equal_dumps();
+    cluster.nodes[2].stop();
+    write_and_kill(&mut cluster.nodes[1]);
+    cluster.nodes[0].kill();
+    cut_log(&cluster.nodes[1]);
+    cluster.nodes[2].start();
+    has(&refusal(&mut cluster.nodes[1]), "if the other nodes are intact, empty");
+    cluster.nodes[1].wipe();
+    cluster.nodes[..2].iter_mut().for_each(Node::start);
+    cluster.wait_ready(patience());
+    has(&cluster.equal_dumps(), "uid=lost,");
+}
+
+#[test]
+fn a_recovery_replays_a_log_whose_identity_file_is_lost() {
+    let mut cluster = survivor();
+    let node = &mut cluster.nodes[0];
+    fs::remove_file(node.data().join("raft/identity")).unwrap();
+    has(&refusal(node), "\"bindery recover\" keeps what is left");
+    succeeds(&run(node, RECOVER), "new cluster");
+    serves(&mut cluster, IN_STORE + IN_LOG);
+}
+
+#[test]
+fn a_link_to_the_store_is_named_if_it_dangles_or_is_replaced() {
+    let mut cluster = survivor();
+    let node = &mut cluster.nodes[0];
+    let (link, unmounted, target) = (node.data().join("store"), node.directory.join("a"), node.directory.join("b"));
+    fs::rename(&link, &unmounted).unwrap();
+    std::os::unix::fs::symlink(&target, &link).unwrap();
+    has(&refusal(node), &format!("the target of {} is missing", link.display()));
+    fs::rename(unmounted, target).unwrap();
+    succeeds(&run(node, RECOVER), &format!("{} is no longer a link", link.display()));
+    serves(&mut cluster, IN_STORE + IN_LOG);
 }
 
 #[test]
@@ -29,9 +106,11 @@ fn the_only_node_outlives_a_damaged_log() {
     let node = &mut cluster.nodes[0];
     damage_log(node);
     let advice = format!("move {} out of the data directory", node.data().join("raft").display());
-    for said in [refusal(node), text(&run(node, RECOVER))] {
+    for (said, advice) in
+        [(refusal(node), "\"bindery recover\" keeps what is left"), (text(&run(node, RECOVER)), &advice)]
+    {
         has(&said, "entry 0 is damaged");
-        has(&said, &advice);
+        has(&said, advice);
         assert!(!said.contains("empty"), "{said}");
     }
     fs::rename(node.data().join("raft"), node.directory.join("damaged")).unwrap();
@@ -83,6 +162,21 @@ fn a_damaged_page_is_harmless_or_named_as_the_cause() {
         cluster.nodes[0].wipe();
     }
     assert!(refusals > 0);
+}
+
+#[test]
+fn the_only_node_rebuilds_a_damaged_store_from_a_complete_log() {
+    let mut cluster = ProcessCluster::start(small());
+    let node = &mut cluster.nodes[0];
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.add(SUFFIX, &[("objectClass", &["domain"]), ("dc", &["example"])]).unwrap().ok();
+    client.add_person(SUFFIX, "kept").unwrap().ok();
+    node.stop();
+    let store = node.data().join("store");
+    fs::File::options().write(true).open(store.join("store")).unwrap().write_all_at(&[1; 16 * PAGE_BYTES], 0).unwrap();
+    has(&refusal(node), "move \"store\" out of the data directory");
+    fs::rename(store, node.directory.join("damaged")).unwrap();
+    serves(&mut cluster, 1);
 }
 
 #[test]

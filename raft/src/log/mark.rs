@@ -1,0 +1,61 @@
+//! Records outside the segments how far the log reached.
+//!
+//! A log that has lost its end looks like one whose last write was torn. The mark tells them
+//! apart. It is a lower bound, so it may lag or be missing, and only lowering it needs a sync.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::files::{LogFile, LogFiles};
+
+const FILE: &str = "mark";
+/// The index and its checksum.
+const RECORD_BYTES: usize = 16;
+
+pub(super) struct Mark {
+    file: Arc<dyn LogFile>,
+    next_index: u64,
+}
+
+fn encode(next_index: u64) -> Vec<u8> {
+    let index = next_index.to_le_bytes();
+    [index, xxh3_64(&index).to_le_bytes()].concat()
+}
+
+impl Mark {
+    /// Opens or creates the mark in the directory `log`. A torn record counts as zero.
+    pub fn open(files: &dyn LogFiles, log: &Path) -> io::Result<Mark> {
+        let file = match files.open(&log.join(FILE), false) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => files.open(&log.join(FILE), true)?,
+            opened => opened?,
+        };
+        let mut record = [0; RECORD_BYTES];
+        if file.length()? >= RECORD_BYTES as u64 {
+            file.read_at(&mut record, 0)?;
+        }
+        let index = u64::from_le_bytes(*record.first_chunk().expect("eight of sixteen bytes"));
+        Ok(Mark { file, next_index: if encode(index) == record { index } else { 0 } })
+    }
+
+    /// All entries below this index have been durable here.
+    pub fn next_index(&self) -> u64 {
+        self.next_index
+    }
+
+    /// The entries below `next_index` must already be durable.
+    pub fn raise(&mut self, next_index: u64) -> io::Result<()> {
+        self.next_index = next_index;
+        self.file.write_at(&encode(next_index), 0)
+    }
+
+    /// Must precede the removal of the entries from `index` onwards. It writes even an unchanged
+    /// mark, because an earlier process may have lowered that without a sync.
+    pub fn lower(&mut self, index: u64) -> io::Result<()> {
+        self.next_index = self.next_index.min(index);
+        self.file.write_at(&encode(self.next_index), 0)?;
+        self.file.sync()
+    }
+}
