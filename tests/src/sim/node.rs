@@ -39,7 +39,7 @@ pub use machine::REMOVED_NODE;
 use write::Writes;
 
 /// The folder of the Raft log and the node's identity on the simulated disk.
-const CONSENSUS_FOLDER: &str = "/raft";
+pub const CONSENSUS_FOLDER: &str = "/raft";
 /// The folder of the store on the simulated disk.
 pub const STORE_FOLDER: &str = "/directory";
 /// The gRPC port of a node that has never moved.
