@@ -38,6 +38,14 @@ pub trait LogFile: Debug + Send + Sync {
     fn sync(&self) -> io::Result<()>;
 }
 
+/// Opens a file, and creates it empty if it is missing.
+pub(crate) fn open_or_create(files: &dyn LogFiles, path: &Path) -> io::Result<Arc<dyn LogFile>> {
+    match files.open(path, false) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => files.open(path, true),
+        opened => opened,
+    }
+}
+
 /// Rewrites the bytes in `from..to` so that the next sync covers them. After a failed sync, the
 /// kernel may keep serving cached pages that never reached the disk and treat them as clean.
 pub(crate) fn rewrite(file: &dyn LogFile, from: u64, to: u64) -> io::Result<()> {

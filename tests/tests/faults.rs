@@ -216,8 +216,8 @@ fn when_all_disks_are_almost_full_only_deletions_are_accepted() {
 
 #[test]
 fn a_slow_disk_causes_no_election_or_data_loss() {
-    if let Some(why) = trace::untraceable() {
-        return println!("skipped: a_slow_disk_causes_no_election_or_data_loss: {why}");
+    if !trace::traceable("a_slow_disk_causes_no_election_or_data_loss") {
+        return;
     }
     slow_down_in_turn(ProcessCluster::three(), &[(1, 300), (1, 700)]);
     // To take over as the leader, a node must complete three syncs within an election timeout.

@@ -90,9 +90,9 @@ pub fn main(args: &RecoverArgs) -> u8 {
 /// Returns the log index at which the new cluster starts.
 fn recover(config: &Config) -> Result<u64, AnyError> {
     let data = &config.data;
+    let store = data.join("store");
     // Locking would create a data directory at a mistyped path.
-    if !data.join("store").is_dir() && !data.join(RECOVERED).is_dir() {
-        let store = data.join("store");
+    if !store.is_dir() && !data.join(RECOVERED).is_dir() {
         return Err(format!(
             "{} is missing, so there is nothing to recover; check the setting \"data\"",
             store.display()
@@ -115,7 +115,7 @@ fn recover(config: &Config) -> Result<u64, AnyError> {
         commit_recovery(data).map_err(unfinished)?;
     }
     finish_recovery(data).map_err(unfinished)?;
-    Ok(open(&data.join("store"), config)?.view().applied_index())
+    Ok(open(&store, config)?.view().applied_index())
 }
 
 /// Refuses a data directory in which the new data could not replace the old.

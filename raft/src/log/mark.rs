@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::files::{LogFile, LogFiles};
+use crate::files::{LogFile, LogFiles, open_or_create};
 
 const FILE: &str = "mark";
 /// The index and its checksum.
@@ -28,10 +28,7 @@ fn encode(next_index: u64) -> Vec<u8> {
 impl Mark {
     /// Opens or creates the mark in the directory `log`. A torn record counts as zero.
     pub fn open(files: &dyn LogFiles, log: &Path) -> io::Result<Mark> {
-        let file = match files.open(&log.join(FILE), false) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => files.open(&log.join(FILE), true)?,
-            opened => opened?,
-        };
+        let file = open_or_create(files, &log.join(FILE))?;
         let mut record = [0; RECORD_BYTES];
         if file.length()? >= RECORD_BYTES as u64 {
             file.read_at(&mut record, 0)?;

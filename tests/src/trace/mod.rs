@@ -59,7 +59,7 @@ pub fn traceable(test: &str) -> bool {
 }
 
 /// Returns the reason if `strace` does not work on this machine.
-pub fn untraceable() -> Option<String> {
+fn untraceable() -> Option<String> {
     let output = strace(Path::new("/dev/null")).arg("true").stdin(Stdio::null()).output();
     match output {
         Ok(output) if output.status.success() && output.stderr.is_empty() => None,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::files::{LogFile, LogFiles, rewrite};
+use crate::files::{LogFile, LogFiles, open_or_create, rewrite};
 use crate::log::{LogError, LogMeta};
 
 const SLOT_BYTES: usize = 4096;
@@ -111,11 +111,7 @@ impl MetaFile {
     pub fn open(files: &dyn LogFiles, log: &Path) -> Result<Meta, LogError> {
         let path: PathBuf = log.join("meta");
         let fail = |e: io::Error| LogError::io(&path, e);
-        let file = match files.open(&path, false) {
-            Ok(file) => file,
-            Err(e) if e.kind() == io::ErrorKind::NotFound => files.open(&path, true).map_err(fail)?,
-            Err(e) => return Err(fail(e)),
-        };
+        let file = open_or_create(files, &path).map_err(fail)?;
         let whole = 2 * SLOT_BYTES as u64;
         if file.length().map_err(fail)? < whole {
             // The file is new or its creation was interrupted. No record is stored before it has

@@ -144,11 +144,12 @@ impl Driver {
         self.crash(n, down_us);
         let (disk, path) =
             (self.nodes[n].disk.lock().crash(self.rng.next()), Path::new(node::STORE_FOLDER).join("store"));
+        let (files, log) = (disk.contents(), Path::new(node::CONSENSUS_FOLDER).join("log"));
         // Only a member repairs its store, and only a member has a log.
-        if !disk.contents().iter().any(|(name, _)| name.starts_with(Path::new(node::CONSENSUS_FOLDER).join("log"))) {
+        if !files.iter().any(|(name, _)| name.starts_with(&log)) {
             return;
         }
-        let Some((_, bytes)) = disk.contents().into_iter().find(|(name, _)| *name == path) else { return };
+        let Some((_, bytes)) = files.into_iter().find(|(name, _)| *name == path) else { return };
         self.history.note(n, format_args!("has flipped bits"));
         self.nodes[n].rotten.store(true, Ordering::Relaxed);
         // Most written blocks are free again, so a single flip would rarely matter.
