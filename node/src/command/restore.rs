@@ -15,9 +15,9 @@ use super::serve::ServeArgs;
 use super::support::print_error;
 use crate::config::Config;
 use crate::error::AnyError;
-use crate::host::disk::sync_folder;
+use crate::host::disk::{is_mount_point, sync_folder};
 use crate::host::{lock, work_folder};
-use crate::replica::data_dir::{PARTS, restore_marker, restore_was_interrupted};
+use crate::replica::data_dir::{PARTS, check_link, restore_marker, restore_was_interrupted};
 use crate::replica::machine::applied_from_raft;
 
 /// The size of the read buffer.
@@ -83,13 +83,11 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
     if restore_was_interrupted(data) {
         clear(data).map_err(failed(data))?;
     }
-    let used = std::fs::read_dir(data).map_err(failed(data))?.filter_map(Result::ok);
-    // A freshly formatted file system has lost+found, but counts as empty.
-    if let Some(used) = used.map(|entry| entry.file_name()).find(|name| name != "lock" && name != "lost+found") {
+    if let Some(used) = first_used(data).map_err(failed(data))? {
         return Err(format!(
             "{} is not empty (it contains {}); restore never overwrites data, so use an empty directory",
             data.display(),
-            used.display()
+            used.strip_prefix(data).unwrap_or(&used).display()
         )
         .into());
     }
@@ -106,6 +104,27 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
     Ok(index)
 }
 
+/// Returns something in the data directory that a restore must not overwrite. The [`PARTS`] may
+/// exist if they are empty, because they may be on disks of their own.
+fn first_used(data: &Path) -> std::io::Result<Option<PathBuf>> {
+    for path in contents(data)?.into_iter().filter(|path| !path.ends_with("lock")) {
+        if !PARTS.iter().any(|part| path.ends_with(part)) {
+            return Ok(Some(path));
+        }
+        check_link(&path)?;
+        if let Some(used) = contents(&path)?.pop() {
+            return Ok(Some(used));
+        }
+    }
+    Ok(None)
+}
+
+/// Lists a folder. A freshly formatted file system has lost+found, but counts as empty.
+fn contents(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let paths = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
+    paths.filter(|path| !path.as_ref().is_ok_and(|path| path.ends_with("lost+found"))).collect()
+}
+
 /// Removes the marker, once the folders beside it are durably complete or gone.
 fn unmark(data: &Path) -> std::io::Result<()> {
     sync_folder(data)?;
@@ -113,9 +132,19 @@ fn unmark(data: &Path) -> std::io::Result<()> {
     sync_folder(data)
 }
 
-/// Removes the files of an incomplete restore. The marker is removed last.
+/// Removes the files of an incomplete restore, but no link or mount point. The marker goes last.
 fn clear(data: &Path) -> std::io::Result<()> {
-    PARTS.iter().try_for_each(|part| work_folder::remove(&data.join(part)))?;
+    for part in PARTS.map(|part| data.join(part)) {
+        check_link(&part)?;
+        if !part.is_symlink() && !is_mount_point(&part) {
+            work_folder::remove(&part)?;
+            continue;
+        }
+        for path in contents(&part)? {
+            if path.is_dir() { work_folder::remove(&path) } else { std::fs::remove_file(&path) }?;
+        }
+        sync_folder(&part)?;
+    }
     unmark(data)
 }
 

@@ -19,12 +19,18 @@ pub const BEFORE_RECOVERY: &str = "before-recovery";
 /// remove its folder.
 pub fn create_parts(data: &Path) -> io::Result<()> {
     for part in PARTS.map(|part| data.join(part)) {
-        if part.is_symlink() && !part.exists() {
-            return Err(io::Error::other(format!("the target of {} is missing: is its disk mounted?", part.display())));
-        }
+        check_link(&part)?;
         std::fs::create_dir_all(part)?;
     }
     sync_folder(data)
+}
+
+/// Fails if `part` is a link to nothing.
+pub fn check_link(part: &Path) -> io::Result<()> {
+    if part.is_symlink() && !part.exists() {
+        return Err(io::Error::other(format!("the target of {} is missing: is its disk mounted?", part.display())));
+    }
+    Ok(())
 }
 
 /// Decides that the complete data in [`RECOVERING`] replaces the old.

@@ -9,7 +9,7 @@ use bindery_tests::process::{Node, ProcessCluster};
 use bindery_tests::support::{fails, file, has, patience, people, succeeds, text, wait_until};
 use bindery_tests::trace::{self, failing, names, traceable};
 
-use crate::{IN_LOG, IN_STORE, RECOVER, behind, copy, refusal, run, serves, small, survivor};
+use crate::{IN_LOG, IN_STORE, RECOVER, behind, copy, emptied, refusal, run, serves, small, survivor};
 
 const KILL: &str = "signal=KILL";
 const FULL_DISK: &str = "error=ENOSPC";
@@ -45,18 +45,6 @@ fn at_each_step(
     }
     assert!(count >= 2, "only {count} steps were interrupted");
     fs::rename(saved, data).unwrap();
-}
-
-/// Returns a node with an empty data directory, and the path of a backup.
-fn emptied() -> (ProcessCluster, String) {
-    let mut cluster = bindery_tests::support::loaded(small(), &people(IN_STORE));
-    let node = &mut cluster.nodes[0];
-    let backup = node.directory.join("backup").display().to_string();
-    node.admin_ok(&["backup", &backup]);
-    node.kill();
-    node.wipe();
-    fs::create_dir(node.data()).unwrap();
-    (cluster, backup)
 }
 
 #[test]

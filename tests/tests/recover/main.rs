@@ -33,6 +33,18 @@ fn survivor() -> ProcessCluster {
     cluster
 }
 
+/// Returns a node with an empty data directory, and the path of a backup.
+fn emptied() -> (ProcessCluster, String) {
+    let mut cluster = loaded(small(), &people(IN_STORE));
+    let node = &mut cluster.nodes[0];
+    let backup = node.directory.join("backup").display().to_string();
+    node.admin_ok(&["backup", &backup]);
+    node.kill();
+    node.wipe();
+    std::fs::create_dir(node.data()).unwrap();
+    (cluster, backup)
+}
+
 /// Runs a command with the configuration of `node`.
 fn run(node: &Node, arguments: &[&str]) -> Output {
     bindery(arguments).arg("--config").arg(node.directory.join("bindery.toml")).output().unwrap()

@@ -12,7 +12,7 @@ use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
 use bindery_tests::support::{eventually, fails, has, loaded, patience, people, succeeds, text, wait_until};
 
-use crate::{IN_LOG, IN_STORE, RECOVER, copy, refusal, run, serves, small, survivor};
+use crate::{IN_LOG, IN_STORE, RECOVER, copy, emptied, refusal, run, serves, small, survivor};
 
 const PAGE_BYTES: usize = 4096;
 /// The user `nobody`.
@@ -209,6 +209,27 @@ fn a_store_on_its_own_disk_is_recovered_through_a_copy() {
     succeeds(&run(&cluster.nodes[0], &[RECOVER, &["--data", aside.to_str().unwrap()]].concat()), "new cluster");
     ["raft", "store"].iter().for_each(|part| replace_contents(&data.join(part), &aside.join(part)));
     serves(&mut cluster, IN_STORE + IN_LOG + 1);
+}
+
+#[test]
+fn a_restore_uses_the_disks_of_the_log_and_the_store() {
+    let (mut cluster, backup) = emptied();
+    let node = &cluster.nodes[0];
+    let (link, target, store) = (node.data().join("raft"), node.directory.join("fast"), node.data().join("store"));
+    // Without the right to mount, this is a plain folder.
+    fs::create_dir(&store).unwrap();
+    let _disk = SmallDisk::mount(store.clone(), 128);
+    std::os::unix::fs::symlink(&target, &link).unwrap();
+    fails(&run(node, &["restore", &backup]), "is its disk mounted?");
+    fs::create_dir_all(target.join("lost+found")).unwrap();
+
+    let (bytes, cut) = (fs::read(&backup).unwrap(), format!("{backup}.cut"));
+    fs::write(&cut, &bytes[..bytes.len() - 1]).unwrap();
+    fails(&run(node, &["restore", &cut]), "nothing was changed");
+    succeeds(&run(node, &["restore", &backup]), "restored log index");
+    assert!(target.join("identity").exists() && target.join("lost+found").exists());
+    fails(&run(node, &["restore", &backup]), "never overwrites data");
+    serves(&mut cluster, IN_STORE);
 }
 
 fn chown(path: &Path) -> Output {
