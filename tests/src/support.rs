@@ -160,3 +160,8 @@ pub fn eventually(node: &Node, mut condition: impl FnMut(&Node) -> bool) {
 pub fn repository_file(name: &str) -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name)).unwrap()
 }
+
+/// Copies a file or folder with its owners, modes and times.
+pub fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::http;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster};
-use bindery_tests::support::{HASH, load, text};
+use bindery_tests::support::{HASH, copy, load, text};
 
 pub const NODES: usize = 3;
 /// Only a cluster that is stuck takes this long, even on a busy machine.
@@ -109,7 +109,7 @@ pub fn keeping_evidence(cluster: &mut ProcessCluster, test: impl FnOnce(&mut Pro
     }
     cluster.nodes.iter_mut().for_each(Node::kill);
     let kept = cluster.path().with_extension("failed");
-    run(Command::new("cp").arg("-a").arg(cluster.path()).arg(&kept));
+    copy(cluster.path(), &kept);
     println!("FAILED: the logs, the data and the history are in {}", kept.display());
     std::panic::resume_unwind(panic)
 }

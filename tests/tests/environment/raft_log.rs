@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::process::Command;
 use std::time::Duration;
 
 use bindery_proto::raft::join_reply::Result as Joined;
@@ -20,16 +19,16 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// that it had before.
 fn with_an_old_store(options: ClusterOptions, work: impl FnOnce(&Node)) -> ProcessCluster {
     let mut cluster = ProcessCluster::start(options);
-    let (store, copy) = (cluster.nodes[0].data().join("store"), cluster.path().join("old-store"));
+    let (store, old) = (cluster.nodes[0].data().join("store"), cluster.path().join("old-store"));
     cluster.nodes[0].stop();
-    assert!(Command::new("cp").arg("-a").args([&store, &copy]).status().unwrap().success());
+    copy(&store, &old);
     cluster.nodes[0].start();
     cluster.wait_ready(START_TIMEOUT);
     load(&cluster.nodes[0], &people(1));
     work(&cluster.nodes[0]);
     cluster.nodes[0].stop();
     fs::remove_dir_all(&store).unwrap();
-    fs::rename(copy, store).unwrap();
+    fs::rename(old, store).unwrap();
     cluster
 }
 

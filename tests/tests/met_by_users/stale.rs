@@ -1,6 +1,5 @@
 //! Nodes that restart from an old copy of their data directory.
 
-use std::process::Command;
 use std::time::Duration;
 
 use bindery_tests::client::Client;
@@ -12,7 +11,7 @@ fn take_copy(cluster: &mut ProcessCluster, n: usize) {
     let node = &mut cluster.nodes[n];
     eventually(node, |node| found(node, "(uid=u0)") == Some(1));
     node.stop();
-    assert!(Command::new("cp").args(["-a", "data", "copy"]).current_dir(&node.directory).status().unwrap().success());
+    copy(&node.data(), &node.directory.join("copy"));
     node.start();
     eventually(node, |node| answers(node, "/ready?write", 200, ""));
 }

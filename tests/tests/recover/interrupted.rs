@@ -6,10 +6,10 @@ use std::process::Stdio;
 
 use bindery_tests::count::scaled;
 use bindery_tests::process::{Node, ProcessCluster};
-use bindery_tests::support::{fails, file, has, patience, people, succeeds, text, wait_until};
+use bindery_tests::support::{copy, fails, file, has, patience, people, succeeds, text, wait_until};
 use bindery_tests::trace::{self, failing, names, traceable};
 
-use crate::{IN_LOG, IN_STORE, RECOVER, behind, copy, emptied, refusal, run, serves, small, survivor};
+use crate::{IN_LOG, IN_STORE, RECOVER, behind, emptied, refusal, run, serves, small, survivor};
 
 const KILL: &str = "signal=KILL";
 const FULL_DISK: &str = "error=ENOSPC";

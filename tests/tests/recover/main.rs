@@ -3,7 +3,6 @@
 mod interrupted;
 mod obstacles;
 
-use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
@@ -54,10 +53,6 @@ fn run(node: &Node, arguments: &[&str]) -> Output {
 fn behind(mut wrapper: Command, node: &Node, arguments: &[&str]) -> Command {
     wrapper.arg(binary()).args(arguments).arg("--config").arg(node.directory.join("bindery.toml"));
     wrapper
-}
-
-fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
 
 /// Starts a node that must refuse to run, and returns what it has printed.

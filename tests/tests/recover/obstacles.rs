@@ -10,9 +10,9 @@ use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
 use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
-use bindery_tests::support::{eventually, fails, has, loaded, patience, people, succeeds, text, wait_until};
+use bindery_tests::support::{copy, eventually, fails, has, loaded, patience, people, succeeds, text, wait_until};
 
-use crate::{IN_LOG, IN_STORE, RECOVER, copy, emptied, refusal, run, serves, small, survivor};
+use crate::{IN_LOG, IN_STORE, RECOVER, emptied, refusal, run, serves, small, survivor};
 
 const PAGE_BYTES: usize = 4096;
 /// The user `nobody`.
