@@ -74,7 +74,8 @@ pub fn main(args: &RecoverArgs) -> u8 {
             output::note(&format!(
                 "{} is the only member of a new cluster, with everything up to log index {}\n\
                  list it in cluster.peers of the other nodes, and them in its own: without that, they may found an empty cluster\n\
-                 start it; then empty the data directories of the other nodes and start them: they join automatically",
+                 start it; then empty the data directories of the other nodes and start them: they join automatically, \
+                 but a name that was once removed needs \"bindery member add\"",
                 config.name,
                 grouped(index)
             ));

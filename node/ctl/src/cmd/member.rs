@@ -140,11 +140,11 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
             })?;
             // If both have voted, the cluster has one voter less.
             let voters: Vec<_> = before.nodes.iter().filter(|node| node.voter).map(|node| &node.name).collect();
-            if voters.contains(&&old)
-                && voters.contains(&&name)
-                && let Some(advice) = even_voters(voters.len() - 1)
-            {
-                output::note(&format!("note: {advice}"));
+            if voters.contains(&&old) && voters.contains(&&name) {
+                output::note(&format!("note: {name} was already a voter, so this has only removed {old}"));
+                if let Some(advice) = even_voters(voters.len() - 1) {
+                    output::note(&format!("note: {advice}"));
+                }
             }
             match format {
                 Format::Json => output::json(&serde_json::json!({ "name": name, "removed": old })),
