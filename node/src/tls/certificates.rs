@@ -15,12 +15,14 @@ pub struct Certificates {
     pub ldap: Option<Arc<LdapTls>>,
 }
 
-/// The expiry time of one certificate.
+/// A certificate that the node presents.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Expiry {
+pub struct InUse {
     /// The configuration section: `cluster.tls` or `ldap.tls`.
     pub purpose: &'static str,
-    pub unix_s: i64,
+    pub expires_unix_s: i64,
+    /// Why the present files cannot replace it. The node could not start with them.
+    pub reload_error: Option<String>,
 }
 
 impl Certificates {
@@ -31,10 +33,17 @@ impl Certificates {
         Ok(Certificates { cluster: cluster.map(Arc::new), ldap: ldap.map(Arc::new) })
     }
 
-    /// Returns the expiry times of the certificates in use.
-    pub fn expiries(&self) -> Vec<Expiry> {
-        let cluster = self.cluster.iter().map(|tls| Expiry { purpose: "cluster.tls", unix_s: tls.expires_unix_s() });
-        let ldap = self.ldap.iter().map(|tls| Expiry { purpose: "ldap.tls", unix_s: tls.expires_unix_s() });
+    pub fn in_use(&self) -> Vec<InUse> {
+        let cluster = self.cluster.iter().map(|tls| InUse {
+            purpose: "cluster.tls",
+            expires_unix_s: tls.expires_unix_s(),
+            reload_error: tls.reload_error(),
+        });
+        let ldap = self.ldap.iter().map(|tls| InUse {
+            purpose: "ldap.tls",
+            expires_unix_s: tls.expires_unix_s(),
+            reload_error: tls.reload_error(),
+        });
         cluster.chain(ldap).collect()
     }
 }

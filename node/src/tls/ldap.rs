@@ -36,6 +36,11 @@ impl LdapTls {
         self.0.refresh()
     }
 
+    /// See [`Reloading::error`].
+    pub fn reload_error(&self) -> Option<String> {
+        self.0.error()
+    }
+
     pub fn expires_unix_s(&self) -> i64 {
         self.0.current().expires_unix_s
     }

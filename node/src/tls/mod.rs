@@ -16,7 +16,7 @@ pub mod revocation;
 pub mod severable;
 mod watch;
 
-pub use certificates::Certificates;
+pub use certificates::{Certificates, InUse};
 pub use channel::Channel;
 pub use ldap::LdapTls;
 pub use network::{NodeNetwork, Protection};

@@ -16,6 +16,8 @@ pub struct Reloading<T> {
     current: ArcSwap<T>,
     /// A hash of the file contents from which `current` was built.
     fingerprint: Mutex<u64>,
+    /// Has its own lock, so that readers never wait for the disk.
+    error: Mutex<Option<String>>,
 }
 
 impl<T> Reloading<T> {
@@ -26,7 +28,7 @@ impl<T> Reloading<T> {
     ) -> Result<Reloading<T>, TlsError> {
         let fingerprint = Mutex::new(fingerprint(&files));
         let current = ArcSwap::from_pointee(make()?);
-        Ok(Reloading { files, make: Box::new(make), current, fingerprint })
+        Ok(Reloading { files, make: Box::new(make), current, fingerprint, error: Mutex::default() })
     }
 
     pub fn current(&self) -> Arc<T> {
@@ -38,6 +40,17 @@ impl<T> Reloading<T> {
     /// If that fails, for example because only one of two files has been replaced so far, the old
     /// value stays in use and the next call retries.
     pub fn refresh(&self) -> Result<bool, TlsError> {
+        let rebuilt = self.rebuild();
+        *self.error.lock() = rebuilt.as_ref().err().map(ToString::to_string);
+        rebuilt
+    }
+
+    /// Returns why the last [`Reloading::refresh`] failed.
+    pub fn error(&self) -> Option<String> {
+        self.error.lock().clone()
+    }
+
+    fn rebuild(&self) -> Result<bool, TlsError> {
         let mut seen = self.fingerprint.lock();
         // Hash before `make` reads the files, so that the next call detects a change in between.
         let now = fingerprint(&self.files);
@@ -79,9 +92,10 @@ mod tests {
         std::fs::write(&file, "two").unwrap();
         assert!(number.refresh().is_err() && number.refresh().is_err());
         assert_eq!(*number.current(), 1);
+        assert!(number.error().is_some_and(|error| error.contains("invalid digit")));
         std::fs::write(&file, "2").unwrap();
         assert!(number.refresh().unwrap());
         assert!(!number.refresh().unwrap());
-        assert_eq!(*number.current(), 2);
+        assert_eq!((*number.current(), number.error()), (2, None));
     }
 }

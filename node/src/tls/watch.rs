@@ -6,7 +6,7 @@ use bindery_ctl::tls::TlsError;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
-use super::certificates::Certificates;
+use super::certificates::{Certificates, InUse};
 
 /// How often the files are checked. SIGHUP triggers an immediate check.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -72,14 +72,13 @@ fn log_refresh(purpose: &str, refreshed: Result<bool, TlsError>, last_error: &mu
 
 fn warn_about_expiry(certificates: &Certificates) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
-    for expiry in certificates.expiries() {
-        let left_s = expiry.unix_s - now;
+    for InUse { purpose, expires_unix_s, .. } in certificates.in_use() {
+        let left_s = expires_unix_s - now;
         if left_s <= 0 {
-            tracing::error!("{}: the certificate has expired, so new connections fail; renew it now", expiry.purpose);
+            tracing::error!("{purpose}: the certificate has expired, so new connections fail; renew it now");
         } else if left_s < WARN_BEFORE_DAYS * DAY_S {
             tracing::warn!(
-                "{}: the certificate expires in {} days; renew it (bindery certs renew)",
-                expiry.purpose,
+                "{purpose}: the certificate expires in {} days; renew it (bindery certs renew)",
                 left_s / DAY_S
             );
         }

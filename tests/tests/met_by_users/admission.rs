@@ -171,18 +171,64 @@ fn u131_a_revoked_certificate_is_refused_at_once_on_all_nodes() {
 
     // Revocation also closes a node's open connections. A new certificate lets it back in.
     first.admin_ok(&["leader", "transfer", "--to", "node1"]);
-    first.admin_ok(&["certs", "revoke", "--serial", &serial(&cluster, "node3")]);
+    let leaked = serial(&cluster, "node3");
+    fails(&first.admin(&["certs", "revoke", &leaked]), "put --serial before it");
+    succeeds(&first.admin(&["certs", "revoke", "--serial", &leaked]), "node3 uses this certificate, and is cut off");
     eventually(&cluster.nodes[2], |node| answers(node, "/ready?write", 503, "no leader"));
     fails(&first.admin(&["certs", "revoke", "--serial", &serial(&cluster, "node2")]), "would lose its quorum");
     Client::admin(first.ldap).unwrap().add_person(SUFFIX, "later").unwrap().ok();
     assert_eq!(found(&cluster.nodes[2], "(uid=later)"), Some(0));
-    succeeds(&bindery(&["certs", "renew", "--all"]).arg(cluster.certificates()).output().unwrap(), "");
+    // A restart would not help either side.
+    for (node, other) in [(first, "node3"), (&cluster.nodes[2], "node1, node2")] {
+        has(&text(&node.admin(&["status"])), &format!("TLS fails at the address of {other}, where a node runs"));
+    }
+    let renew = |name| bindery(&["certs", "renew"]).arg(cluster.certificates()).arg(name).output().unwrap();
+    fails(&renew("node9"), "has no certificate for");
+    succeeds(&renew("node3"), "node3: new certificate");
     eventually(&cluster.nodes[2], |node| found(node, "(uid=later)") == Some(1));
 
+    fails(&status(first, "viewer"), "is revoked");
+    succeeds(&bindery(&["certs", "renew", "--all"]).arg(cluster.certificates()).output().unwrap(), "");
     succeeds(&status(first, "viewer"), "node1");
+    succeeds(&first.admin(&["certs", "revoke", "--undo", "Admin"]), "Admin was not on the list");
     fails(&status(first, "admin"), "is revoked");
     first.admin_ok(&["certs", "revoke", "--undo", "admin"]);
     succeeds(&status(first, "admin"), "node1");
+}
+
+#[test]
+fn a_revocation_does_not_count_on_a_voter_without_data() {
+    let mut cluster = loaded(with_tls(), &people(1));
+    cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", "node1"]);
+    let peers: Vec<_> = cluster.nodes[..2].iter().map(|node| format!("={}\"", node.grpc)).collect();
+    let silent = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let emptied = &mut cluster.nodes[2];
+    emptied.kill();
+    emptied.wipe();
+    has(&text(&cluster.nodes[0].admin(&["status"])), "restart it soon");
+    // With outdated addresses, it never joins.
+    for (peer, silent) in peers.iter().zip(&silent) {
+        edit_config(&cluster.nodes[2], |config| config.replace(peer, &format!("={}\"", silent.local_addr().unwrap())));
+    }
+    cluster.nodes[2].start();
+    let first = &cluster.nodes[0];
+    eventually(first, |node| text(&node.admin(&["status"])).contains("3 of 3 nodes reachable"));
+    fails(&first.admin(&["certs", "revoke", "--serial", &serial(&cluster, "node2")]), "would lose its quorum");
+}
+
+#[test]
+fn certificate_files_that_would_prevent_a_restart_are_reported() {
+    let cluster = ProcessCluster::start(ClusterOptions { tls: true, ..single() });
+    let (node, certificates) = (&cluster.nodes[0], cluster.certificates());
+    let is_reported = |node: &Node| text(&node.admin(&["healthcheck"])).contains("files of cluster.tls cannot be used");
+    let (own, saved) = (certificates.join("node1/tls.crt"), certificates.join("saved"));
+    std::fs::rename(&own, &saved).unwrap();
+    copy(&certificates.join("admin/tls.crt"), &own);
+    signal(node.pid(), Signal::HUP);
+    eventually(node, is_reported);
+    std::fs::rename(saved, own).unwrap();
+    signal(node.pid(), Signal::HUP);
+    eventually(node, |node| !is_reported(node));
 }
 
 #[test]

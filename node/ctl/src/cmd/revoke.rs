@@ -9,8 +9,9 @@ use crate::output::{self, Format, FormatArgs};
 
 /// Revoke certificates on all nodes, or list the revoked ones
 ///
-/// A name revokes all certificates of that owner, including future ones. A serial number (see
-/// "certs show") revokes one certificate, so its owner can get a new one.
+/// A name revokes all certificates of that owner, including future ones. Spell it exactly as
+/// "certs show" does, because the cluster has no list of owners to check it against. A serial
+/// number revokes one certificate, so its owner can get a new one.
 ///
 /// Nodes close open connections that use a revoked certificate. Without arguments, the command
 /// only prints the list.
@@ -40,6 +41,7 @@ pub struct RevokeArgs {
 pub async fn run(args: &RevokeArgs) -> Result<u8, CtlError> {
     let request = RevokeRequest { names: args.names.clone(), serials: args.serial.clone(), undo: args.undo };
     let list = args.connect.connect().await?.change(request, Client::revoke).await?;
+    list.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
     match args.format.output {
         Format::Json => output::json(&serde_json::json!({ "names": list.names, "serials": list.serials }))?,
         Format::Table if list.names.is_empty() && list.serials.is_empty() => output::line("no certificate is revoked")?,

@@ -313,7 +313,7 @@ fn printed(reply: &StatusReply, local: bool) -> Printed<'_> {
     }
 }
 
-fn certificate_of(CertificateStatus { purpose, expires_s }: &CertificateStatus) -> PrintedCertificate<'_> {
+fn certificate_of(CertificateStatus { purpose, expires_s, .. }: &CertificateStatus) -> PrintedCertificate<'_> {
     PrintedCertificate { purpose, expires_s: *expires_s }
 }
 

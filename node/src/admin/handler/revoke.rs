@@ -1,7 +1,8 @@
 //! `Revoke`: changes and lists the certificates that all nodes refuse.
 
 use bindery_ctl::tls::valid_name;
-use bindery_proto::admin::{RevokeReply, RevokeRequest, StatusRequest};
+use bindery_directory::ReadView;
+use bindery_proto::admin::{NodeStatus, RevokeReply, RevokeRequest, StatusRequest};
 use tonic::Status;
 
 use super::status;
@@ -11,12 +12,17 @@ use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL, normal_serial};
 /// The maximum number of revocations. They count towards the limit on settings, and must not use
 /// it up.
 const REVOKED_MAX: usize = 512;
+/// A name of this many hexadecimal digits is a serial number. Shorter ones can be words.
+const SERIAL_DIGITS_MIN: usize = 16;
 
 pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeReply, Status> {
     let RevokeRequest { names, serials, undo } = request;
     let members = shared.parts.cluster.status().members;
     let mut flags = Vec::new();
     for name in names {
+        if !undo && name.len() >= SERIAL_DIGITS_MIN && normal_serial(&name).is_some() {
+            return Err(Status::invalid_argument(format!("{name} is a serial number, so put --serial before it")));
+        }
         if !valid_name(&name) {
             let why = format!("{name:?} is not the name of a certificate's owner; \"bindery certs show\" prints it");
             return Err(Status::invalid_argument(why));
@@ -35,44 +41,64 @@ pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeRep
             REVOKED_SERIAL.to_owned() + &normal_serial(&serial).ok_or_else(|| Status::invalid_argument(wrong()))?,
         );
     }
-    let before = list(shared);
+    // Without a quorum, the list that this node has is the best available.
+    let view = shared.parts.reads.reach_quorum().await.unwrap_or_else(|_| shared.parts.directory.view());
+    let before = list(&view);
     if flags.len() + if undo { 0 } else { before.names.len() + before.serials.len() } > REVOKED_MAX {
         let why = format!("the list holds at most {REVOKED_MAX} entries: take expired certificates off it with --undo");
         return Err(Status::failed_precondition(why));
     }
-    if !undo && flags.iter().any(|flag| flag.starts_with(REVOKED_SERIAL)) {
-        require_quorum_without(shared, &flags, &before).await?;
-    }
+    let warnings = if undo {
+        let unlisted = flags.iter().filter(|flag| view.settings().value(flag).is_none());
+        let unlisted =
+            unlisted.filter_map(|flag| flag.strip_prefix(REVOKED_NAME).or(flag.strip_prefix(REVOKED_SERIAL)));
+        unlisted.map(|what| format!("{what} was not on the list")).collect()
+    } else if flags.iter().any(|flag| flag.starts_with(REVOKED_SERIAL)) {
+        check_members(&status::gather(shared, StatusRequest::default()).await.nodes, &flags, &before)?
+    } else {
+        Vec::new()
+    };
+    drop(view);
     for flag in flags {
         shared.set_flag(flag, !undo).await?;
     }
-    Ok(list(shared))
+    Ok(RevokeReply { warnings, ..list(&shared.parts.directory.view()) })
 }
 
-/// Fails if the voters that keep their certificates would be no majority. The revocation could
-/// then not even be undone.
-async fn require_quorum_without(shared: &Shared, flags: &[String], before: &RevokeReply) -> Result<(), Status> {
-    let status = status::gather(shared, StatusRequest::default()).await;
-    let voters = status.nodes.iter().filter(|node| node.voter);
-    let working = voters.clone().filter(|node| node.reachable && !before.serials.contains(&node.certificate_serial));
-    let (lost, kept): (Vec<_>, Vec<_>) =
-        working.partition(|node| flags.contains(&format!("{REVOKED_SERIAL}{}", node.certificate_serial)));
+/// Returns a warning for each member that `flags` would cut off. Fails if the voters that keep
+/// working would be no majority, because the revocation could then not even be undone.
+fn check_members(nodes: &[NodeStatus], flags: &[String], before: &RevokeReply) -> Result<Vec<String>, Status> {
     // A single node has no peers that could refuse it.
-    match lost.first() {
-        Some(node) if status.nodes.len() > 1 && kept.len() * 2 <= voters.count() => {
-            Err(Status::failed_precondition(format!(
-                "{} still uses this certificate, and the cluster would lose its quorum: give it a new one first",
-                node.name
-            )))
-        }
-        _ => Ok(()),
+    if nodes.len() == 1 {
+        return Ok(Vec::new());
     }
+    let accepted = nodes.iter().filter(|node| node.reachable && !before.serials.contains(&node.certificate_serial));
+    let (lost, kept): (Vec<_>, Vec<_>) =
+        accepted.partition(|node| flags.contains(&format!("{REVOKED_SERIAL}{}", node.certificate_serial)));
+    // A node also answers while it has no data, is catching up, or has a disk that hangs.
+    let working = kept.iter().filter(|node| node.voter && node.id.is_some() && node.trouble.is_empty()).count();
+    if let Some(node) = lost.iter().find(|node| node.voter)
+        && working * 2 <= nodes.iter().filter(|node| node.voter).count()
+    {
+        return Err(Status::failed_precondition(format!(
+            "{} still uses this certificate, and the cluster would lose its quorum: {}",
+            node.name,
+            renewal(node)
+        )));
+    }
+    Ok(lost
+        .iter()
+        .map(|node| format!("{} uses this certificate, and is cut off: {}", node.name, renewal(node)))
+        .collect())
 }
 
-fn list(shared: &Shared) -> RevokeReply {
-    let view = shared.parts.directory.view();
+fn renewal(node: &NodeStatus) -> String {
+    format!("give it a new one (\"bindery certs renew DIR {}\")", node.name)
+}
+
+fn list(view: &ReadView) -> RevokeReply {
     let below = |prefix| {
         view.settings().values().filter_map(|(name, _)| name.strip_prefix(prefix)).map(str::to_owned).collect()
     };
-    RevokeReply { names: below(REVOKED_NAME), serials: below(REVOKED_SERIAL) }
+    RevokeReply { names: below(REVOKED_NAME), serials: below(REVOKED_SERIAL), warnings: Vec::new() }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bindery_ctl::tls::speaks_tls;
 use bindery_directory::command::FEATURE_LEVEL;
 use bindery_proto::admin::peer_client::PeerClient;
 use bindery_proto::admin::{
@@ -18,6 +19,7 @@ use crate::observe::activity;
 use crate::observe::activity::operations::OperationTotals;
 use crate::observe::readiness::{DISK_HANGS, read_obstacles};
 use crate::replica::{clock, last_backup, repair, seed};
+use crate::tls::InUse;
 
 /// A node that does not answer within this time is shown as unreachable.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -83,10 +85,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status.uptime_s = shared.started.elapsed().as_secs();
     status.ldap = parts.config.ldap_listen.iter().map(ToString::to_string).collect();
     status.pid = std::process::id();
-    let expiries = parts.certificates.expiries().into_iter();
-    status.certificates = expiries
-        .map(|expiry| CertificateStatus { purpose: expiry.purpose.to_owned(), expires_s: expiry.unix_s })
-        .collect();
+    status.certificates = parts.certificates.in_use().into_iter().map(certificate).collect();
     status.certificate_serial = parts.certificates.cluster.as_ref().map(|tls| tls.serial()).unwrap_or_default();
     status.ready = read_obstacles(&parts.cluster, &parts.directory, &parts.reads).is_empty();
     status.connections = Some(parts.activity.open_connections());
@@ -96,6 +95,11 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status.disk_size_bytes = space.map(|space| space.size_bytes);
     status.activity = with_activity.then(|| activity_of(&parts.activity));
     status
+}
+
+fn certificate(InUse { purpose, expires_unix_s, reload_error }: InUse) -> CertificateStatus {
+    let unusable_files = reload_error.unwrap_or_default();
+    CertificateStatus { purpose: purpose.to_owned(), expires_s: expires_unix_s, unusable_files }
 }
 
 fn activity_of(activity: &activity::Activity) -> Activity {
@@ -213,7 +217,13 @@ async fn report(shared: &Shared, member: &MemberStatus, cluster_id: &str, activi
             return NodeStatus { voter: known.voter, replica: known.replica, matched: known.matched, ..report };
         }
         Ok(Ok(report)) => format!("{} answers at {}", report.name, member.address),
-        Ok(Err(why)) => format!("unreachable at {}: {why}", member.address),
+        Ok(Err(why)) => {
+            let trouble = format!("unreachable at {}: {why}", member.address);
+            // This finds a refusal by either side. The error does not tell if it was the other one.
+            let tls_fails = shared.parts.certificates.cluster.is_some()
+                && tokio::time::timeout(REPORT_TIMEOUT, speaks_tls(&member.address)).await.unwrap_or(false);
+            return NodeStatus { trouble, tls_fails, ..known };
+        }
         Err(_) => format!("no answer from {} within {} s", member.address, REPORT_TIMEOUT.as_secs()),
     };
     NodeStatus { trouble, ..known }

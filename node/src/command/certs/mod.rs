@@ -89,13 +89,17 @@ struct InitArgs {
 ///
 /// Copy the new files to the nodes. Running nodes reload them within seconds.
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  bindery certs renew ./certs\n  bindery certs renew ./certs --all")]
+#[command(after_help = "Examples:\n  bindery certs renew ./certs\n  bindery certs renew ./certs --all\n  \
+    bindery certs renew ./certs node2    (after its key has leaked)")]
 struct RenewArgs {
     /// Directory created by "certs init"
     #[arg(value_name = "DIR")]
     dir: PathBuf,
+    /// Renew only these certificates and their keys, regardless of when they expire
+    #[arg(value_name = "NAME")]
+    names: Vec<String>,
     /// Renew all certificates, regardless of when they expire
-    #[arg(long)]
+    #[arg(long, conflicts_with = "names")]
     all: bool,
     #[command(flatten)]
     signing: SigningArgs,
@@ -250,10 +254,17 @@ fn renew(args: &RenewArgs) -> Result<(), String> {
             args.dir.display()
         ));
     }
-    for dir in dirs {
+    if let Some(name) = args.names.iter().find(|name| !dirs.iter().any(|dir| dir.ends_with(name))) {
+        return Err(format!(
+            "{} has no certificate for {name:?}; \"bindery certs show\" lists them",
+            args.dir.display()
+        ));
+    }
+    let is_named = |dir: &Path| args.names.iter().any(|name| dir.ends_with(name));
+    for dir in dirs.into_iter().filter(|dir| args.names.is_empty() || is_named(dir)) {
         let present = show::read(&dir.join("tls.crt"))?;
         let names = Names::of(&present)?;
-        if args.all || present.days_left() < RENEW_BELOW_DAYS || !authority.has_signed(&present) {
+        if args.all || is_named(&dir) || present.days_left() < RENEW_BELOW_DAYS || !authority.has_signed(&present) {
             authority.issue(&dir, &names, args.signing.days, &owner)?;
             output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
         } else {

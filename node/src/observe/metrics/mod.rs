@@ -179,14 +179,14 @@ impl Sources {
     }
 
     fn certificates(&self, text: &mut Exposition) {
-        let expiries = self.certificates.expiries();
-        if expiries.is_empty() {
+        let certificates = self.certificates.in_use();
+        if certificates.is_empty() {
             return;
         }
         let help = "Unix time at which a certificate of this node expires.";
         let mut ends = text.family("bindery_certificate_expiry_timestamp_seconds", Kind::Gauge, help);
-        for expiry in expiries {
-            ends.sample(&[("purpose", expiry.purpose)], expiry.unix_s);
+        for certificate in certificates {
+            ends.sample(&[("purpose", certificate.purpose)], certificate.expires_unix_s);
         }
     }
 

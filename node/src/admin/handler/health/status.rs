@@ -50,6 +50,7 @@ pub fn of_status(status: &StatusReply, local: bool, now_s: u64) -> Vec<HealthFin
         findings.extend(connections(node));
         findings.extend(clock(node));
         findings.extend(node.certificates.iter().map(|certificate| expiry(node, certificate, now_s)));
+        findings.extend(node.certificates.iter().filter_map(|certificate| files(node, certificate)));
         findings.extend(unindexed(node));
     }
     findings
@@ -62,7 +63,9 @@ fn leader(status: &StatusReply) -> HealthFinding {
     let what = "there is no leader: writes fail, reads show the last applied state".to_owned();
     let voters = status.nodes.iter().filter(|node| node.voter);
     let emptied = voters.clone().filter(|node| node.reachable && node.id.is_none()).count();
-    let remedy = if emptied > 0 && emptied * 2 >= voters.count() {
+    let remedy = if status.cluster_id.is_empty() {
+        "this node is not a member yet: \"bindery status\" says what it waits for; ask another node about the cluster"
+    } else if emptied > 0 && emptied * 2 >= voters.count() {
         "half or more of the voters have an empty data directory: give them their data back, or see \"bindery recover\""
     } else {
         "start the nodes that are down: more than half of the voters must reach each other and be ready to vote"
@@ -107,7 +110,13 @@ fn members(status: &StatusReply) -> HealthFinding {
     // Whether the quorum would survive the loss of another voter.
     let spare = up * 2 > all + 2;
     let what = format!("no answer from {}", away.join(", "));
-    let remedy = if spare {
+    let running = names(status, |node| node.tls_fails).join(", ");
+    let remedy = if !running.is_empty() {
+        &format!(
+            "TLS fails at the address of {running}, where a node runs: check the certificates of both sides before \
+             any restart, which would close the connections that still work; then start the nodes that are down"
+        )
+    } else if spare {
         "restart it; if it has lost its disk, start it with an empty data directory"
     } else if up * 2 > all && status.leader.is_empty() {
         "restart it: the other nodes have no leader without it"
@@ -271,6 +280,15 @@ fn expiry(node: &NodeStatus, certificate: &CertificateStatus, now_s: u64) -> Hea
     )
 }
 
+fn files(
+    node: &NodeStatus,
+    CertificateStatus { purpose, unusable_files, .. }: &CertificateStatus,
+) -> Option<HealthFinding> {
+    let what = format!("the changed files of {purpose} cannot be used: {unusable_files}");
+    let remedy = "correct them before the node restarts, because it cannot start with them";
+    (!unusable_files.is_empty()).then(|| finding("certificates", &node.name, HealthLevel::Warning, what, remedy))
+}
+
 fn unindexed(node: &NodeStatus) -> Option<HealthFinding> {
     let activity = node.activity.as_ref()?;
     let mut shapes = activity.searches.iter().filter(|shape| shape.unindexed > 0);
@@ -318,8 +336,14 @@ mod tests {
         }
     }
 
+    fn certificate(days_left: i64) -> CertificateStatus {
+        let expires_s = NOW_S as i64 + days_left * 86_400;
+        CertificateStatus { purpose: "ldap.tls".into(), expires_s, ..CertificateStatus::default() }
+    }
+
     fn healthy() -> StatusReply {
         StatusReply {
+            cluster_id: "ours".into(),
             leader: "a".into(),
             commit: Some(100),
             nodes: vec![node("a"), node("b"), node("c")],
@@ -342,8 +366,7 @@ mod tests {
 
     #[test]
     fn an_expired_certificate_is_called_expired() {
-        let certificate = CertificateStatus { purpose: "ldap.tls".into(), expires_s: NOW_S as i64 - 3 * 86_400 };
-        assert_eq!(expiry(&node("a"), &certificate, NOW_S).what, "the certificate of ldap.tls expired 3 days ago");
+        assert_eq!(expiry(&node("a"), &certificate(-3), NOW_S).what, "the certificate of ldap.tls expired 3 days ago");
     }
 
     #[test]
@@ -374,12 +397,7 @@ mod tests {
         assert_eq!(found(|status| status.nodes[2].disk_free_bytes = Some(10 * GIB)), one("disk", "c", Warning));
         assert_eq!(found(|status| status.nodes[2].disk_free_bytes = Some(GIB)), one("disk", "c", Critical));
         assert_eq!(found(|status| status.nodes[0].connections = Some(95)), one("connections", "a", Warning));
-        let ends = |days: i64| {
-            move |status: &mut StatusReply| {
-                let expires_s = NOW_S as i64 + days * 86_400;
-                status.nodes[1].certificates = vec![CertificateStatus { purpose: "ldap.tls".into(), expires_s }];
-            }
-        };
+        let ends = |days| move |status: &mut StatusReply| status.nodes[1].certificates = vec![certificate(days)];
         assert_eq!(found(ends(60)), []);
         assert_eq!(found(ends(10)), one("certificates", "b", Warning));
         assert_eq!(found(ends(-1)), one("certificates", "b", Critical));
@@ -390,7 +408,7 @@ mod tests {
     fn nodes_that_write_independently_are_critical() {
         let with_outsider = |cluster_id: &str, role: Role| {
             found(|status| {
-                (status.cluster_id, status.nodes[0].role) = ("ours".into(), Role::Leader.into());
+                status.nodes[0].role = Role::Leader.into();
                 status.outsiders = vec![NodeStatus { cluster_id: cluster_id.into(), role: role.into(), ..node("d") }];
             })
         };
@@ -407,6 +425,11 @@ mod tests {
             status.nodes.iter_mut().take(with_data).for_each(|node| node.id = Some(1));
             assert_eq!(leader(&status).remedy.contains("bindery recover"), needs_recovery);
         }
+    }
+
+    #[test]
+    fn a_node_that_waits_to_join_does_not_blame_the_others() {
+        assert!(leader(&StatusReply::default()).remedy.contains("not a member yet"));
     }
 
     #[test]
