@@ -1,7 +1,9 @@
 //! `bindery backup`: writes a snapshot of the directory to a file.
 //!
 //! This file has the command line. `single` writes one backup, and `schedule` repeats that.
+//! `folder` names and finds its files.
 
+mod folder;
 mod schedule;
 mod single;
 
@@ -48,7 +50,7 @@ pub struct BackupArgs {
 pub(crate) async fn run(args: BackupArgs) -> Result<(), CtlError> {
     match args.every {
         None if args.list => schedule::list(&args.file),
-        None => single::write(&args.connect, &args.file, args.local).await,
+        None => single::write(args.connect.connect().await?, &args.file, args.local).await,
         Some(hours) => {
             let every = Duration::from_secs(hours * 3600);
             let mut terminate = signal(SignalKind::terminate()).map_err(|error| CtlError::Local(error.to_string()))?;

@@ -6,13 +6,12 @@ use bindery_proto::admin::{BackupReply, BackupRequest, BackupSummary, ConfirmBac
 
 use crate::cmd::receive::{Part, Source};
 use crate::cmd::sink::Sink;
-use crate::connect::{Client, ConnectArgs};
+use crate::connect::{Client, Connection};
 use crate::error::CtlError;
 use crate::output::{self, grouped};
 
 /// Writes a backup to `path` and asks the cluster to record its time.
-pub(super) async fn write(connect: &ConnectArgs, path: &Path, local: bool) -> Result<(), CtlError> {
-    let mut connection = connect.connect().await?;
+pub(super) async fn write(mut connection: Connection, path: &Path, local: bool) -> Result<(), CtlError> {
     let replies = connection.open(BackupRequest { local }, Client::backup).await?;
     let source = Source { what: "backup", target: &connection.target, timeout: connection.timeout };
     let part = |reply: BackupReply| match reply.message {
