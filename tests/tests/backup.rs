@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::peons;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
-use bindery_tests::support::wait_until;
+use bindery_tests::support::{self, bindery, fails, has, patience, people, single, succeeds, wait_until};
 use bindery_wire::request::ChangeOperation;
 
 fn text(path: &Path) -> &str {
@@ -237,38 +237,80 @@ fn a_deleted_subtree_is_restored_from_a_backup() {
     assert_eq!(missing.status.code(), Some(1));
 }
 
+/// Runs a job until it has removed the backup `expired`, and returns what it has said.
+fn rotate(node: &Node, folder: &Path, keep: &str, expired: &str) -> String {
+    let mut job = bindery(&["backup", text(folder), "--every", "1", "--keep", keep, "--data", text(&node.data())]);
+    let mut job = job.stderr(Stdio::piped()).spawn().expect("bindery runs");
+    let end = Instant::now() + Duration::from_secs(60);
+    while folder.join(expired).exists() && Instant::now() < end {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    // Names change every second, so a job that does not wait would rotate again.
+    std::thread::sleep(Duration::from_secs(2));
+    job.kill().expect("the job ends");
+    let said = support::text(&job.wait_with_output().expect("its output"));
+    assert!(!folder.join(expired).exists(), "{said}");
+    said
+}
+
+fn listed(folder: &Path) -> Vec<String> {
+    let list = bindery(&["backup", "--list", text(folder)]).output().expect("bindery runs");
+    support::text(&list).lines().map(str::to_owned).collect()
+}
+
 #[test]
 fn scheduled_backups_wait_and_rotate_only_their_own_files() {
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let cluster = ProcessCluster::start(single());
     let folder = tempfile::tempdir().expect("a folder");
-    let expired = "directory-2001-01-01T000000Z.bindery";
+    let (expired, empty) = ("directory-2001-01-01T000000Z.bindery", "directory-2001-01-03T000000Z.bindery");
     let kept = [
         "directory-2001-01-02T000000Z.bindery",
-        // The clock was wrong, but not that of the file server.
+        empty,
+        // The clock was wrong.
         "directory-2999-01-01T000000Z.bindery",
         // An administrator named these.
         "directory-1.bindery",
         "directory-before-upgrade.bindery",
         "directory-before-upgrade.bindery.partial.x",
     ];
-    for name in kept.iter().chain([&expired]) {
-        let file = std::fs::File::create(folder.path().join(name)).expect("a file");
-        file.set_modified(SystemTime::UNIX_EPOCH).expect("a time");
+    // As in a copy of the folder, all files have just been modified.
+    for name in kept.into_iter().chain([expired]) {
+        std::fs::write(folder.path().join(name), if name == empty { "" } else { "data" }).expect("a file");
     }
-    let mut job = Command::new(binary());
-    job.args(["backup", text(folder.path()), "--every", "1", "--keep", "3", "--data"]).arg(cluster.nodes[0].data());
-    let mut job = job.stderr(Stdio::null()).spawn().expect("bindery runs");
-    let end = Instant::now() + Duration::from_secs(60);
-    while folder.path().join(expired).exists() && Instant::now() < end {
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    // Names change every second, so a job that does not wait would rotate again.
-    std::thread::sleep(Duration::from_secs(2));
-    job.kill().and_then(|()| job.wait()).expect("the job ends");
-    let files = std::fs::read_dir(folder.path()).expect("a folder");
-    let names: BTreeSet<_> = files.map(|file| file.expect("a file").file_name().display().to_string()).collect();
-    assert!(kept.iter().all(|name| names.contains(*name)) && !names.contains(expired), "{names:?}");
-    assert_eq!(names.len(), kept.len() + 1, "{names:?}");
+    has(&rotate(&cluster.nodes[0], folder.path(), "2", expired), "2999-01-01T000000Z.bindery is dated in the future");
+    assert!(kept.iter().all(|name| folder.path().join(name).exists()));
+    assert_eq!(listed(folder.path()).len(), 3);
+}
+
+#[test]
+fn backups_of_an_emptied_cluster_do_not_displace_the_last_one_with_data() {
+    let mut cluster = support::loaded(single(), &people(3));
+    let folder = tempfile::tempdir().expect("a folder");
+    let [old, last] = ["directory-2001-01-01T000000Z.bindery", "directory-2001-01-02T000000Z.bindery"];
+    let add_old = || std::fs::write(folder.path().join(old), "data").expect("a file");
+    add_old();
+    rotate(&cluster.nodes[0], folder.path(), "1", old);
+    std::fs::rename(&listed(folder.path())[0], folder.path().join(last)).expect("a backup");
+    cluster.nodes[0].kill();
+    cluster.nodes[0].wipe();
+    cluster.nodes[0].start();
+    cluster.wait_ready(patience());
+    add_old();
+    has(&rotate(&cluster.nodes[0], folder.path(), "1", old), "this is not the cluster of the earlier backups");
+    let dump = |backup: &String| support::text(&bindery(&["dump", "--from", backup]).output().expect("bindery runs"));
+    assert_eq!(listed(folder.path()).iter().map(|backup| uids(&dump(backup)).len()).collect::<Vec<_>>(), [3, 0]);
+}
+
+#[test]
+fn a_compressed_backup_is_read_and_is_not_taken_for_ldif() {
+    let cluster = support::loaded(single(), &people(3));
+    let (backup, packed) = (cluster.path().join("backup"), cluster.path().join("backup.gz"));
+    cluster.nodes[0].admin_ok(&["backup", text(&backup)]);
+    succeeds(&Command::new("gzip").arg(&backup).output().expect("gzip runs"), "");
+    fails(&cluster.nodes[0].admin(&["load", text(&packed)]), "this is a backup");
+    let input = std::fs::File::open(&packed).expect("the backup");
+    succeeds(&bindery(&["dump", "--from", "-"]).stdin(input).output().expect("bindery runs"), "uid=u2,");
+    restored(&ProcessCluster::prepare(single()).nodes[0], &packed);
 }
 
 #[test]

@@ -68,10 +68,12 @@ fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
         "" => None,
         text => Some(Filter::parse(text).map_err(|error| format!("{text}: {error}"))?),
     };
-    let scratch = Scratch::new(&std::env::temp_dir())?;
+    let temporary = std::env::temp_dir();
+    let scratch = Scratch::new(&temporary)?;
     let store = StoreOptions { arena_bytes: ARENA_BYTES, ..StoreOptions::default() };
-    let failed = |why: AnyError| format!("{}: {why}", backup.display());
-    let mut file = std::fs::File::open(backup).map_err(|error| failed(error.into()))?;
+    let (mut file, _) = bindery_ctl::load::open_bytes(backup)?;
+    let failed =
+        |why: AnyError| format!("cannot unpack {} in {} (TMPDIR): {why}", backup.display(), temporary.display());
     let unpacked = unpack(&mut file, &scratch.path(), store.clone()).map_err(failed)?;
     unpacked.finish(|_| Applied::default()).map_err(|error| failed(error.into()))?;
     let options = DirectoryOptions { store, ..DirectoryOptions::default() };

@@ -35,7 +35,7 @@ const CHUNK_BYTES: usize = 1 << 20;
     ssh elsewhere 'cat directory.bindery' | bindery restore - --data ./node1\n\n\
     Exit status: 0 done, 1 refused or failed, 2 wrong usage")]
 pub struct RestoreArgs {
-    /// Backup file; "-" is standard input
+    /// Backup file, which may be compressed; "-" is standard input
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
@@ -74,10 +74,7 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
         let path = path.display().to_string();
         move |error: std::io::Error| format!("{path}: {error}")
     };
-    let mut input: Box<dyn Read> = match file.as_os_str() == "-" {
-        true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(file).map_err(failed(file))?),
-    };
+    let (mut input, _) = bindery_ctl::load::open_bytes(file)?;
     let data = &config.data;
     let _lock = lock::data_directory(data)?;
     if restore_was_interrupted(data) {

@@ -21,7 +21,7 @@ use crate::connect::ConnectArgs;
 use crate::error::CtlError;
 use crate::output::{self, Format, FormatArgs, grouped};
 
-pub use input::{CHUNK_BYTES, count_clear_passwords, open};
+pub use input::{CHUNK_BYTES, count_clear_passwords, open, open_bytes};
 use report::Printed;
 pub use report::{Report, sentence};
 
