@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::support::{dn, loaded, people, set_policy, single};
 use bindery_wire::request::ChangeOperation::Replace;
 use serde_json::{Value, json};
 
@@ -158,6 +159,38 @@ fn ldif_reverts_and_repeats_every_kind_of_change() {
     assert_eq!(content(&mut client), before);
     ldapmodify(node, &repeat);
     assert_eq!(content(&mut client), after);
+}
+
+#[test]
+fn a_repeat_locks_an_account_although_it_leaves_out_the_lockout_before() {
+    let cluster = loaded(single(), &people(1));
+    let (node, user) = (&cluster.nodes[0], dn("u0"));
+    set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 1\n");
+    let bind = |password| Client::connect(node.ldap).unwrap().bind(&user, password).unwrap().code;
+    assert_eq!([bind("wrong"), bind("secret")], [49, 49]);
+    node.admin_ok(&["account", "lock", &user]);
+    let index = history(node, &[&user]).pop().unwrap()["index"].to_string();
+    let repeat = node.admin_ok(&["history", "--change", &index, "--ldif", "repeat"]);
+    // A backup from before the lockout has this state.
+    node.admin_ok(&["account", "unlock", &user]);
+    assert_eq!(bind("secret"), 0);
+    ldapmodify(node, &repeat);
+    assert_eq!(bind("secret"), 49);
+}
+
+#[test]
+fn an_account_that_requires_a_password_comes_back_with_an_unusable_one() {
+    let (cluster, mut client) = start(1);
+    let (node, service) = (&cluster.nodes[0], format!("cn=service,{SUFFIX}"));
+    let classes = ["organizationalRole", "simpleSecurityObject"];
+    client.add(&service, &[("objectClass", &classes), ("userPassword", &["its-password"])]).unwrap().ok();
+    client.delete(&service).unwrap().ok();
+    let index = history(node, &[&service]).pop().unwrap()["index"].to_string();
+    ldapmodify(node, &node.admin_ok(&["history", "--change", &index, "--ldif", "revert"]));
+    assert_eq!(kinds(node, &[&service]), "add delete add");
+    for password in ["its-password", "{CRYPT}!", "!"] {
+        assert_eq!(client.bind(&service, password).unwrap().code, 49);
+    }
 }
 
 #[test]

@@ -9,6 +9,21 @@ use bindery_model::ldif::Writer;
 use bindery_model::schema::Schema;
 use bindery_wire::oid::control::PERMISSIVE_MODIFY;
 
+/// Logins change this attribute too, and an LDIF usually leaves them out.
+const LOCKED_TIME: &str = "pwdAccountLockedTime";
+const PASSWORD: &str = "userPassword";
+/// No password matches this value.
+const NO_PASSWORD: &[u8] = b"{CRYPT}!";
+
+/// What an LDIF record does with its change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Action {
+    Repeat,
+    Revert,
+    /// Also succeeds if a value that it deletes is already gone.
+    RevertPermissively,
+}
+
 /// A piece of LDIF, and warnings about what it leaves out.
 pub struct Ldif<'a> {
     schema: &'a Schema,
@@ -38,7 +53,7 @@ impl Ldif<'_> {
     }
 
     pub fn repeat(&mut self, mark: Mark, record: ChangeRecord) -> io::Result<()> {
-        self.write("Repeats", mark, record, false)
+        self.write(Action::Repeat, mark, record)
     }
 
     /// A permissive modify also succeeds if a value that it deletes is already gone.
@@ -54,10 +69,11 @@ impl Ldif<'_> {
         for difference in &mut record.differences {
             std::mem::swap(&mut difference.removed, &mut difference.added);
         }
-        self.write("Reverts", mark, record, is_permissive)
+        self.write(if is_permissive { Action::RevertPermissively } else { Action::Revert }, mark, record)
     }
 
-    fn write(&mut self, verb: &str, mark: Mark, mut record: ChangeRecord, is_permissive: bool) -> io::Result<()> {
+    fn write(&mut self, action: Action, mark: Mark, mut record: ChangeRecord) -> io::Result<()> {
+        let verb = if action == Action::Repeat { "Repeats" } else { "Reverts" };
         let title = format!("{verb} change {} of {} by {}", mark.index, generalized_time(mark.time_us), record.by);
         match record.kind() {
             RecordKind::BulkLoad => self.warn(mark, &record, "the entries of a bulk load are not recorded"),
@@ -80,15 +96,18 @@ impl Ldif<'_> {
                 for Difference { attribute, added, .. } in &differences {
                     added.iter().try_for_each(|value| self.writer.attribute(attribute, value))?;
                 }
+                if self.requires_password(&differences) {
+                    self.writer.attribute(PASSWORD, NO_PASSWORD)?;
+                }
                 self.writer.end_record()?;
             }
             RecordKind::Modify => {
                 let differences = self.take_writable(mark, &mut record);
-                self.modify(&title, &record.dn, &differences, is_permissive)?;
+                self.modify(&title, &record.dn, &differences, action)?;
             }
             RecordKind::Rename => {
                 let differences = self.take_writable(mark, &mut record);
-                self.rename(&title, record.old_dn.as_ref().unwrap_or(&record.dn), &record.dn, differences)?;
+                self.rename(&title, record.old_dn.as_ref().unwrap_or(&record.dn), &record.dn, differences, action)?;
             }
         }
         Ok(())
@@ -112,23 +131,36 @@ impl Ldif<'_> {
         differences
     }
 
+    /// Returns whether the classes of a new entry require a password, which is never recorded.
+    fn requires_password(&self, attributes: &[Difference]) -> bool {
+        let id = |name: &str| self.schema.attribute(name).map(|known| known.id);
+        let classes = attributes.iter().filter(|own| id(&own.attribute) == self.schema.object_class_attribute());
+        let classes = self.schema.expand_object_classes(classes.flat_map(|own| &own.added).map(Vec::as_slice));
+        let mut classes = classes.into_iter().filter_map(|class| self.schema.object_class_by_id(class));
+        id(PASSWORD).is_some_and(|password| classes.any(|class| class.must.contains(&password)))
+    }
+
     fn begin(&mut self, title: &str, dn: &str, change_type: &str) -> io::Result<()> {
         self.comment(title);
         self.writer.dn(dn)?;
         self.writer.attribute("changetype", change_type.as_bytes())
     }
 
-    fn modify(&mut self, title: &str, dn: &str, differences: &[Difference], is_permissive: bool) -> io::Result<()> {
+    fn modify(&mut self, title: &str, dn: &str, differences: &[Difference], action: Action) -> io::Result<()> {
         if differences.is_empty() {
             return Ok(());
         }
         self.comment(title);
         self.writer.dn(dn)?;
-        if is_permissive {
+        if action == Action::RevertPermissively {
             self.writer.attribute("control", PERMISSIVE_MODIFY.as_bytes())?;
         }
         self.writer.attribute("changetype", b"modify")?;
         for Difference { attribute, removed, added, .. } in differences {
+            if action == Action::Repeat && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
+                self.step("replace", attribute, added)?;
+                continue;
+            }
             for (operation, values) in [("delete", removed), ("add", added)] {
                 if !values.is_empty() {
                     self.step(operation, attribute, values)?;
@@ -145,7 +177,14 @@ impl Ldif<'_> {
         Ok(())
     }
 
-    fn rename(&mut self, title: &str, from: &str, to: &str, mut differences: Vec<Difference>) -> io::Result<()> {
+    fn rename(
+        &mut self,
+        title: &str,
+        from: &str,
+        to: &str,
+        mut differences: Vec<Difference>,
+        action: Action,
+    ) -> io::Result<()> {
         let (old, new) = (Dn::parse(from).map_err(io::Error::other)?, Dn::parse(to).map_err(io::Error::other)?);
         let key = |ava: &Ava| Dn::new(vec![Rdn::new(vec![ava.clone()]).ok()?]).ok()?.normalize(self.schema).ok();
         let [old_keys, new_keys] =
@@ -165,6 +204,6 @@ impl Ldif<'_> {
             own.added.clear();
             !deletes_old && !own.removed.is_empty()
         });
-        self.modify(title, to, &differences, false)
+        self.modify(title, to, &differences, action)
     }
 }
