@@ -23,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest outage that needs no confirmation.
 const OUTAGE_MAX_US: u64 = 30 * 86_400 * 1_000_000;
+/// Well above the differences between clocks that may stamp commands.
+const AHEAD_TOLERANCE: Duration = Duration::from_secs(60);
 
 /// Returns whether a clock that is `ahead_us` ahead of the last write can be accepted
 /// automatically.
@@ -34,12 +36,22 @@ fn is_plausible(status: &ClockStatus, ahead_us: u64) -> bool {
 /// until an operator accepts it.
 pub fn blocking_clock_jump(cluster: &Cluster, directory: &Directory, clock: &dyn Clock) -> Option<Duration> {
     let (time_us, status) = (directory.time_us(), cluster.clock());
-    // A node with a wrong clock does not lead, so use the time of the other nodes.
-    let off_us = status.filter(ClockStatus::is_off).map_or(0, |status| status.median_ahead_us);
-    let ahead_us = clock.now_us().saturating_add_signed(off_us).saturating_sub(time_us);
+    let ahead_us = cluster_time_us(status, clock).saturating_sub(time_us);
     let needs_operator =
-        ahead_us > OUTAGE_MAX_US || status.is_some_and(|status| off_us == 0 && !is_plausible(&status, ahead_us));
+        ahead_us > OUTAGE_MAX_US || status.is_some_and(|status| !status.is_off() && !is_plausible(&status, ahead_us));
     (time_us != 0 && ahead_us > CLOCK_JUMP_MAX_US && needs_operator).then_some(Duration::from_micros(ahead_us))
+}
+
+/// Returns how far the directory's time is ahead of the cluster's clocks, if that matters. It
+/// stands still until they reach it.
+pub fn time_ahead(cluster: &Cluster, directory: &Directory, clock: &dyn Clock) -> Option<Duration> {
+    let ahead = Duration::from_micros(directory.time_us().saturating_sub(cluster_time_us(cluster.clock(), clock)));
+    (ahead > AHEAD_TOLERANCE).then_some(ahead)
+}
+
+/// A node with a wrong clock does not lead, so it uses the time of the other nodes.
+fn cluster_time_us(status: Option<ClockStatus>, clock: &dyn Clock) -> u64 {
+    clock.now_us().saturating_add_signed(status.filter(ClockStatus::is_off).map_or(0, |status| status.median_ahead_us))
 }
 
 /// Runs until the node stops.

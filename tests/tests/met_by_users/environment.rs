@@ -88,3 +88,20 @@ fn u85_after_forty_idle_days_no_node_is_ready_for_writes_and_logins_are_quick() 
     cluster.nodes.iter().for_each(|node| eventually(node, |node| answers(node, "/ready?write", 200, "")));
     Client::admin(cluster.nodes[2].ldap).unwrap().add_person(SUFFIX, "after").unwrap().ok();
 }
+
+#[test]
+fn the_time_that_a_wrong_clock_has_left_behind_is_reported() {
+    let mut cluster = ProcessCluster::prepare(single());
+    let warnings = |node: &Node| {
+        [&["status"][..], &["history", "--since", "10m"]]
+            .map(|command| text(&node.admin(command)).contains("19 days ahead of the clocks"))
+    };
+    start_with_shim(&mut cluster.nodes[0], 20 * 86_400 - 3_600);
+    cluster.wait_ready(patience());
+    load(&cluster.nodes[0], &people(1));
+    assert_eq!(warnings(&cluster.nodes[0]), [false; 2]);
+    cluster.nodes[0].stop();
+    cluster.nodes[0].start();
+    cluster.wait_ready(patience());
+    assert_eq!(warnings(&cluster.nodes[0]), [true; 2]);
+}

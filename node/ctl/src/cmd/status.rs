@@ -335,6 +335,7 @@ mod tests {
 
     fn reply() -> StatusReply {
         StatusReply {
+            time_ahead_s: None,
             cluster_id: "c0ffee".into(),
             answered_by: "node1".into(),
             leader: "node1".into(),

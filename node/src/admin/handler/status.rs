@@ -136,6 +136,11 @@ pub async fn cluster(shared: &Shared, request: StatusRequest) -> StatusReply {
     reply
 }
 
+/// See [`clock::time_ahead`].
+pub fn time_ahead(shared: &Shared) -> Option<Duration> {
+    clock::time_ahead(&shared.parts.cluster, &shared.parts.directory, &*shared.parts.clock)
+}
+
 /// Returns this node's Unix time in seconds.
 pub fn now_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
@@ -176,6 +181,7 @@ async fn gather_once(shared: &Shared, request: StatusRequest) -> StatusReply {
         outsiders,
         last_backup_s: last_backup::last_s(&shared.parts.directory.view()),
         feature_level: shared.parts.directory.feature_level(),
+        time_ahead_s: time_ahead(shared).map(|ahead| ahead.as_secs()),
         warnings: Vec::new(),
     }
 }
@@ -219,7 +225,7 @@ async fn report(shared: &Shared, member: &MemberStatus, cluster_id: &str, activi
         Ok(Ok(report)) => format!("{} answers at {}", report.name, member.address),
         Ok(Err(why)) => {
             let trouble = format!("unreachable at {}: {why}", member.address);
-            // This finds a refusal by either side. The error does not tell if it was the other one.
+            // The error does not tell if the other side has refused this node's certificate.
             let tls_fails = shared.parts.certificates.cluster.is_some()
                 && tokio::time::timeout(REPORT_TIMEOUT, speaks_tls(&member.address)).await.unwrap_or(false);
             return NodeStatus { trouble, tls_fails, ..known };

@@ -38,6 +38,7 @@ const UNINDEXED_WARNING_US: u64 = 5_000_000;
 /// that only one node was queried. `now_s` is the Unix time.
 pub fn of_status(status: &StatusReply, local: bool, now_s: u64) -> Vec<HealthFinding> {
     let mut findings = vec![leader(status), backup(status, now_s)];
+    findings.extend(status.time_ahead_s.map(time_ahead));
     if !local {
         findings.extend([members(status), versions(status), features(status)]);
         findings.extend(split(status));
@@ -163,6 +164,15 @@ fn backup(status: &StatusReply, now_s: u64) -> HealthFinding {
         return finding("backup", "", HealthLevel::Warning, what, remedy);
     }
     ok("backup", "", what)
+}
+
+fn time_ahead(ahead_s: u64) -> HealthFinding {
+    let what = format!(
+        "the directory's time is {} ahead of the clocks, so changes get that time and lockouts last until then",
+        age_text(Duration::from_secs(ahead_s))
+    );
+    let remedy = "correct the clocks; if they are right, wait, or load a dump into a new cluster (docs/recovery.md)";
+    finding("time", "", HealthLevel::Warning, what, remedy)
 }
 
 /// Formats `age` in the largest unit that gives a value of at least two.

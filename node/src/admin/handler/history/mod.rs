@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use super::{health, status};
 use crate::admin::shared::Shared;
 use crate::admin::stream::IDLE_TIMEOUT;
 use crate::limits;
@@ -35,8 +36,16 @@ pub fn list(shared: &Arc<Shared>, view: &ReadView, request: HistoryRequest) -> R
     let ldif = HistoryLdif::try_from(request.ldif)
         .map_err(|_| Status::invalid_argument("this node does not know that kind of LDIF; upgrade it"))?;
     let start = Mark { index: request.index.unwrap_or(0), time_us: 0 };
+    let is_by_time = request.until_us.or(request.filter.as_ref().and_then(|filter| filter.since_us)).is_some();
     let selector = Selector::new(view, request)?;
-    let scan = Scan::list(selector, Position { mark: start, ordinal: 0 }, scan::extent(view)?.head, ldif);
+    let mut scan = Scan::list(selector, Position { mark: start, ordinal: 0 }, scan::extent(view)?.head, ldif);
+    scan.warning = status::time_ahead(shared).filter(|_| is_by_time).map(|ahead| {
+        format!(
+            "the directory's time stands {} ahead of the clocks, so --since and --until cannot tell the latest changes \
+             apart; check the selection, or use --change",
+            health::age_text(ahead)
+        )
+    });
     Ok(spawn(shared, scan, take_slot(&shared.histories, "history")?))
 }
 

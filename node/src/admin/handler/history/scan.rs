@@ -81,6 +81,8 @@ pub struct Scan {
     /// The position before each change that is still to be reverted.
     to_revert: Vec<Position>,
     unmade: Unmade,
+    /// Goes out with the next slice.
+    pub warning: Option<String>,
 }
 
 /// The output of one slice.
@@ -105,6 +107,7 @@ impl Scan {
             causes: Causes::default(),
             to_revert: Vec::new(),
             unmade: Unmade::default(),
+            warning: None,
         }
     }
 
@@ -130,7 +133,8 @@ impl Scan {
                 break progress;
             }
         };
-        let (ldif, warnings) = out.ldif.finish();
+        let (ldif, mut warnings) = out.ldif.finish();
+        warnings.extend(self.warning.take());
         let cookie = (self.is_watch && self.has_begun).then(|| message::cookie(self.after));
         let complete = progress == Progress::Complete;
         Ok((HistoryReply { ldif: ldif.into(), warnings, cookie, complete, ..out.reply }, progress))
