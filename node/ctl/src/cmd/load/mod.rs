@@ -187,7 +187,8 @@ pub async fn load(
     let call = tokio::time::timeout(connection.timeout, connection.client.load(ReceiverStream::new(stream)));
     let mut replies = match call.await {
         Ok(Ok(replies)) => replies.into_inner(),
-        Ok(Err(status)) if status.message().starts_with("the first message of a load") => {
+        // Older versions take the extended first message for one without options.
+        Ok(Err(status)) if status.message().ends_with(" its options") => {
             return Err(CtlError::Refused("this node is too old for --mirror and --base; upgrade it".to_owned()));
         }
         Ok(Err(status)) => return Err(CtlError::of_change(&status)),
