@@ -123,6 +123,12 @@ pub trait Machine: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the first release can still apply the log. Its nodes do not report what
+    /// they have applied, so they count as complete only while this holds.
+    fn suits_first_release(&self) -> bool {
+        true
+    }
+
     /// Returns whether an administrator has removed the named node. A removed node may not join
     /// until an administrator adds it again.
     fn has_removed(&self, _name: &str) -> bool {

@@ -294,6 +294,10 @@ impl Machine for DirectoryMachine {
         self.incomplete.load(Ordering::Acquire)
     }
 
+    fn suits_first_release(&self) -> bool {
+        self.directory.feature_level() <= 1
+    }
+
     fn has_removed(&self, name: &str) -> bool {
         self.directory.view().settings().value(&format!("{REMOVED_NODE}{name}")).is_some()
     }

@@ -211,9 +211,9 @@ impl Inner {
 
     /// Returns whether one of `members` answers, and is not fetching data.
     async fn any_is_complete(&self, members: impl Iterator<Item = &Member>) -> bool {
-        let mut answers: FuturesUnordered<_> = members.map(|member| self.find(member, &member.address)).collect();
-        while let Some(hello) = answers.next().await {
-            if hello.is_some_and(|hello| !hello.incomplete) {
+        let mut answers: FuturesUnordered<_> = members.map(|member| self.has_applied(member, 0)).collect();
+        while let Some(is_complete) = answers.next().await {
+            if is_complete {
                 return true;
             }
         }

@@ -148,7 +148,8 @@ impl Inner {
     /// because an entry may refer to data that the member has yet to fetch.
     pub(crate) async fn has_applied(&self, member: &Member, index: u64) -> bool {
         let hello = self.find(member, &member.address).await;
-        hello.is_some_and(|hello| !hello.incomplete && hello.applied.is_none_or(|applied| applied >= index))
+        let has_applied = |applied: Option<u64>| applied.map_or(self.machine.suits_first_release(), |at| at >= index);
+        hello.is_some_and(|hello| !hello.incomplete && has_applied(hello.applied))
     }
 
     /// Asks the other nodes whether this node was removed. The leader does not notify a removed

@@ -11,11 +11,12 @@
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{Node, ProcessCluster, SUFFIX, binary, stop_equal};
-use bindery_tests::support::wait_until;
+use bindery_tests::support::{bindery, fails, has, text, wait_until};
 use bindery_wire::control::sync::{EntryState, SyncMode};
 use bindery_wire::oid::control::NO_OP;
 use bindery_wire::request::ChangeOperation::{Add, Delete};
@@ -163,6 +164,40 @@ fn a_cluster_of_the_first_release_gains_groups_node_by_node() {
         await_indexes(cluster);
     });
     check_before_and_after_the_raise(driver);
+}
+
+/// Such a node takes the log, but cannot open the bulk load that the log refers to.
+#[test]
+fn a_node_of_the_first_release_gets_no_vote_after_the_raise() {
+    let Some(program) = released() else { return eprintln!("SKIPPED: this test needs BINDERY_RELEASED") };
+    let mut cluster = released_cluster(&program, 3, BACKUP_PEOPLE);
+    let mut mirror = bindery(&["load", "--mirror", "/dev/null", "--data"]);
+    fails(&mirror.arg(cluster.nodes[0].data()).output().unwrap(), "too old for --mirror");
+    for node in &mut cluster.nodes {
+        node.stop();
+        node.program = binary().to_owned();
+        node.start();
+    }
+    await_voters(&mut cluster);
+    cluster.nodes[0].admin_ok(&["feature", "raise"]);
+    let old = &mut cluster.nodes[2];
+    old.kill();
+    old.wipe();
+    old.program = program;
+    old.start();
+    let (first, address) = (&cluster.nodes[0], cluster.nodes[2].grpc.to_string());
+    let votes = || json(first, &["member", "list"])[2]["voter"] == true;
+    wait_until("the node rejoins", || !votes());
+    // A promotion takes under a second.
+    std::thread::sleep(Duration::from_secs(3));
+    assert!(!votes());
+    has(&text(&first.admin(&["status"])), "too high for the version of node3");
+    fails(&first.admin(&["member", "replace", "node1", "node3", &address]), "too old for feature level");
+    cluster.nodes[2].kill();
+    cluster.nodes[2].program = binary().to_owned();
+    cluster.nodes[2].start();
+    await_voters(&mut cluster);
+    cluster.equal_dumps();
 }
 
 #[test]

@@ -50,7 +50,16 @@ pub async fn add(shared: &Shared, request: AddMemberRequest) -> Result<MemberRep
 
 /// Makes a node a member, lifts a bar on its name, and returns its id.
 async fn admit(shared: &Shared, name: &str, address: &str, replica: bool) -> Result<u64, Status> {
-    let cluster = &shared.parts.cluster;
+    let (cluster, level) = (&shared.parts.cluster, shared.parts.directory.feature_level());
+    // The leader explains it if the node does not answer, or has another name.
+    if let Ok(Ok(node)) = tokio::time::timeout(JOIN_TIMEOUT, status::ask(shared, address, false)).await
+        && node.name == name
+        && node.feature_level < level
+    {
+        return Err(Status::failed_precondition(format!(
+            "{name} runs a version that is too old for feature level {level}: upgrade it first"
+        )));
+    }
     let id = cluster.add_member(name, address, replica, change_deadline()).await.map_err(convert::of_change)?;
     if cluster.has_removed(name) {
         shared.set_flag(format!("{REMOVED_NODE}{name}"), false).await?;

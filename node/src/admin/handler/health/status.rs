@@ -1,5 +1,6 @@
 //! Checks the status of the cluster and its nodes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bindery_proto::admin::{CertificateStatus, HealthFinding, HealthLevel, NodeStatus, Role, StatusReply};
@@ -135,7 +136,10 @@ fn versions(status: &StatusReply) -> HealthFinding {
     versions.sort_unstable();
     versions.dedup();
     if let [version] = versions[..] {
-        return ok("versions", "", format!("every node runs {version}"));
+        let levels: BTreeSet<_> =
+            status.nodes.iter().filter(|node| node.reachable).map(|node| node.feature_level).collect();
+        let builds = if levels.len() > 1 { ", but not the same build; see \"bindery feature show\"" } else { "" };
+        return ok("versions", "", format!("every node runs {version}{builds}"));
     }
     let what = format!("the nodes run different versions: {}", versions.join(", "));
     finding("versions", "", HealthLevel::Warning, what, "upgrade all nodes to the newest version, one at a time")
@@ -144,6 +148,11 @@ fn versions(status: &StatusReply) -> HealthFinding {
 /// A low level is no fault: operators keep it for as long as they may want to downgrade.
 fn features(status: &StatusReply) -> HealthFinding {
     let mut what = format!("the feature level is {}", status.feature_level);
+    let too_old = status.nodes.iter().filter(|node| node.reachable && node.feature_level < status.feature_level);
+    if let names @ [_, ..] = &too_old.map(|node| node.name.as_str()).collect::<Vec<_>>()[..] {
+        let what = format!("{what}, which is too high for the version of {}", names.join(", "));
+        return finding("features", "", HealthLevel::Critical, what, "upgrade it: until then it cannot get the data");
+    }
     if status.nodes.iter().any(|node| node.feature_level > status.feature_level) {
         what.push_str("; once all nodes are upgraded, \"bindery feature raise\" enables more");
     }
@@ -403,6 +412,7 @@ mod tests {
         assert_eq!(found(new), []);
         assert_eq!(found(|status| status.last_backup_s = Some(NOW_S - 9 * 86_400)), one("backup", "", Warning));
         assert_eq!(found(|status| status.nodes[1].version = "1.0.1".into()), one("versions", "", Warning));
+        assert_eq!(found(|status| status.feature_level = 2), one("features", "", Critical));
         assert_eq!(found(|status| status.commit = Some(20_000)).len(), 3);
         assert_eq!(found(|status| status.nodes[2].disk_free_bytes = Some(10 * GIB)), one("disk", "c", Warning));
         assert_eq!(found(|status| status.nodes[2].disk_free_bytes = Some(GIB)), one("disk", "c", Critical));
