@@ -16,11 +16,33 @@ use crate::{index_lines, text_file};
 /// Stands for an empty value. A missing one is more likely a mistake.
 const EMPTY: &str = "\"\"";
 
+/// The first line of an export.
+pub const HEADING: &str = "# Read by \"bindery config apply\".";
+
 /// The parsed content of a file.
 #[derive(Debug, Default, PartialEq)]
 pub struct ConfigFile {
     pub changes: Vec<Change>,
     pub indexes: Vec<IndexDefinition>,
+}
+
+impl ConfigFile {
+    /// Returns the names of the settings, once for each line.
+    pub fn settings(&self) -> impl Iterator<Item = &str> {
+        self.changes.iter().filter_map(|change| match change {
+            Change::Set(value) => Some(value.name.as_str()),
+            _ => None,
+        })
+    }
+}
+
+/// Returns whether `text` comes from `config export`, and so describes all settings.
+pub fn is_export(text: &str) -> bool {
+    text.starts_with(HEADING) || is_json(text)
+}
+
+fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with('{')
 }
 
 /// The JSON form of a file. Field names are stable.
@@ -81,7 +103,7 @@ fn at_line(number: usize, line: &str, problem: &str) -> String {
 /// Parses a file, as text or JSON. An error message includes the line number.
 pub fn read(text: &str) -> Result<ConfigFile, String> {
     let mut parsed = ConfigFile::default();
-    if text.trim_start().starts_with('{') {
+    if is_json(text) {
         let exported: Exported = serde_json::from_str(text).map_err(|error| error.to_string())?;
         exported.lines().try_for_each(|line| read_line(&line, 0, &mut parsed))?;
         parsed.indexes.iter_mut().for_each(|index| index.source = "indexes".to_owned());

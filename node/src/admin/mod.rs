@@ -6,7 +6,8 @@
 //!
 //! The other files support these: `shared` holds the state, `audit` logs calls, `convert` maps
 //! types and errors to gRPC, and `snapshot` and `stream` send long replies. `rule_needs` finds the
-//! access rules that depend on the feature level, and `rule_quirks` those that differ in slapd.
+//! access rules that depend on the feature level, `rule_quirks` those that differ in slapd, and
+//! `rule_names` those that name a missing entry.
 
 mod audit;
 mod auth;
@@ -14,6 +15,7 @@ mod convert;
 mod handler;
 mod load;
 mod peer;
+mod rule_names;
 pub(crate) mod rule_needs;
 pub(crate) mod rule_quirks;
 mod server;

@@ -42,6 +42,20 @@ pub fn difference(rule: &Rule, schema: &Schema) -> Option<&'static str> {
     blind_filter(rule, schema).or(quirks.into_iter().find_map(|(applies, text)| applies.then_some(text)))
 }
 
+/// Finds a backslash in the text of rules that was probably meant for a pattern or a DN. As in
+/// `slapd.conf`, it only escapes the next character, and disappears.
+pub fn lost_backslash(text: &str) -> Option<String> {
+    let mut letters = text.lines().filter(|line| !line.starts_with('#')).flat_map(|line| line.chars().chain(['\n']));
+    while letters.any(|letter| letter == '\\') {
+        if let Some(next) = letters.next().filter(|next| !matches!(next, '\\' | '"') && !next.is_whitespace()) {
+            return Some(format!(
+                "\\{next} is read as {next}: write \\\\{next} to give a pattern or a DN its backslash"
+            ));
+        }
+    }
+    None
+}
+
 fn client_pattern(who: &Who) -> Option<&Pattern> {
     match who {
         Who::Dn(pattern) => Some(pattern),
@@ -89,6 +103,12 @@ mod tests {
         ] {
             assert!(of(rule).is_some_and(|text| text.contains(says)), "{rule}");
         }
+    }
+
+    #[test]
+    fn a_single_backslash_is_lost() {
+        assert!(lost_backslash(r"to dn.regex=a\\.b\d+").unwrap().starts_with(r"\d is read as d: write \\d"));
+        assert_eq!(lost_backslash("# \\d\nto dn=cn=a\\ b\\\\2C\\\" \\\nby * read"), None);
     }
 
     #[test]

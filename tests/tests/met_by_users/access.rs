@@ -228,3 +228,48 @@ fn rules_that_let_accounts_act_as_anybody_are_reported() {
     }
     assert_eq!(["none", "from", "all", "any", "to"].map(policy), [false, false, false, true, true]);
 }
+
+#[test]
+fn rules_that_have_stopped_applying_are_reported() {
+    let cluster = loaded(single(), &(people(2) + GROUP));
+    let node = &cluster.nodes[0];
+    let deny = |who: &str| format!("{HIDE_PASSWORDS}access to * by {who} none by users read");
+    let health = || text(&node.admin(&["healthcheck", "-o", "json"]));
+    let level = || {
+        let health: serde_json::Value = serde_json::from_str(&health()).unwrap();
+        let mut findings = health["findings"].as_array().unwrap().iter();
+        findings.find(|finding| finding["check"] == "names in access rules").map(|finding| finding["level"].to_string())
+    };
+    succeeds(&set_rules(node, &deny(r"dn.regex=^uid=u\d,")), r"\d is read as d");
+    succeeds(&set_rules(node, "access to * by users read"), "only the administrator can log in");
+    succeeds(&set_rules(node, &deny(&format!("dn={}", dn("gone")))), "do not exist: uid=gone");
+    assert_eq!(level().unwrap(), "\"ok\"");
+
+    let rules = deny(&format!("group=cn=staff,{SUFFIX} none by dn={ADMIN_DN} none by dn=cn=elsewhere"));
+    assert!(!text(&set_rules(node, &rules)).contains("warning"));
+    assert_eq!(level(), None);
+    Client::admin(node.ldap).unwrap().modify_dn(&format!("cn=staff,{SUFFIX}"), "cn=crew", true, None).unwrap().ok();
+    assert_eq!(level().unwrap(), "\"warning\"");
+    has(&health(), "do not exist: cn=staff");
+}
+
+#[test]
+fn settings_that_do_not_do_what_they_seem_to_are_pointed_out() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    let set = |name, value| node.admin(&["config", "set", name, value]);
+    let apply = |lines: &str| node.admin(&["config", "apply", &file(node, "settings", lines)]);
+    let export = node.admin_ok(&["config", "export"]);
+    succeeds(&set_rules(node, HIDE_PASSWORDS), "");
+    succeeds(&set("access.preset", "anonymous-read"), "the custom access rules replace the preset");
+    succeeds(&apply(&export), "access.preset is not in the file, and stays");
+    let twice = apply("set log.access on\nset log.access off");
+    succeeds(&twice, "sets log.access more than once");
+    assert!(!text(&twice).contains("not in the file"));
+
+    succeeds(&set("password.policy", "cn=typo,dc=example,dc=com"), "no policy is in force");
+    succeeds(&node.admin(&["account", "show", &dn("u0")]), "no policy is in force");
+    set_policy(node, "pwdMaxIdle: 86400\n");
+    has(&text(&node.admin(&["healthcheck"])), "pwdMaxIdle has no effect");
+    succeeds(&set("password.last_success", "60"), "pwdMaxIdle now applies");
+}

@@ -1,5 +1,6 @@
 //! `bindery config`: shows and changes the replicated settings.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -121,9 +122,10 @@ pub(crate) async fn run(args: ConfigArgs) -> Result<(), CtlError> {
 /// The file is unreadable or invalid, or the cluster refuses a change.
 pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Result<u32, CtlError> {
     let text = text_file::read(file)?;
-    let ConfigFile { changes, indexes } =
-        config_lines::read(&text).map_err(|error| CtlError::Local(format!("{}: {error}", file.display())))?;
+    let parsed = config_lines::read(&text).map_err(|error| CtlError::Local(format!("{}: {error}", file.display())))?;
     let mut connection = connect.connect().await?;
+    warn_about_settings(&mut connection, &parsed, config_lines::is_export(&text)).await?;
+    let ConfigFile { changes, indexes } = parsed;
     let locate = |error| match error {
         CtlError::Refused(why) => {
             CtlError::Refused(format!("{}: {}", file.display(), config_lines::locate(&text, why)))
@@ -143,6 +145,20 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
         outcome = change(&mut connection, changes, force).await;
     }
     Ok(changed + outcome.map_err(locate)?)
+}
+
+/// Points out where the result will differ from what the file seems to say.
+async fn warn_about_settings(connection: &mut Connection, file: &ConfigFile, is_export: bool) -> Result<(), CtlError> {
+    let mut named = BTreeSet::new();
+    for name in file.settings().filter(|name| !named.insert(*name)).collect::<BTreeSet<_>>() {
+        output::note(&format!("warning: the file sets {name} more than once, and only the last value counts"));
+    }
+    let present = if is_export { fetch(connection).await?.settings } else { Vec::new() };
+    for setting in present.iter().filter(|own| own.value != own.default_value && !named.contains(own.name.as_str())) {
+        let name = &setting.name;
+        output::note(&format!("note: {name} is not in the file, and stays; \"bindery config unset {name}\" resets it"));
+    }
+    Ok(())
 }
 
 async fn await_equality_indexes(connection: &mut Connection) -> Result<(), CtlError> {
@@ -230,6 +246,6 @@ async fn export(connection: &mut Connection, format: Format) -> Result<(), CtlEr
     if format == Format::Json {
         return output::json(&exported);
     }
-    output::line("# Read by \"bindery config apply\".")?;
+    output::line(config_lines::HEADING)?;
     exported.lines().try_for_each(|line| output::exact_line(&line))
 }

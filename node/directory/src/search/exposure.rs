@@ -51,6 +51,21 @@ impl ReadView {
         Ok(None)
     }
 
+    /// Returns whether there are accounts, but the access rules of `settings` let none log in.
+    pub fn bars_all_logins(&self, settings: &Settings) -> Result<bool, DirectoryError> {
+        let Some(password) = self.schema().attribute_id(b"userPassword") else { return Ok(false) };
+        let (rules, peer) = (AccessRules::new(&settings.access_rules(), self.schema()), Peer::stranger());
+        let asker = Asker::new(&rules, &Identity::Anonymous, self.lookup_under(settings, &peer));
+        let mut is_barred = None;
+        self.examine_entries(|id, entry| {
+            if entry.has(password) {
+                is_barred = Some(!asker.on_id(id)?.bounds(password, &[]).ever.has(Rights::AUTH));
+            }
+            Ok(is_barred != Some(false))
+        })?;
+        Ok(is_barred == Some(true))
+    }
+
     /// Returns a DN below which any account could write its own `authzTo`, if `settings` would
     /// then let it act as anybody.
     pub fn open_delegation(&self, settings: &Settings) -> Result<Option<String>, DirectoryError> {

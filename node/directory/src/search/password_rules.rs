@@ -72,9 +72,18 @@ impl ReadView {
     /// Counts the policies under which a password from an administrator must be replaced, at once
     /// or when it expires.
     pub fn expiring_password_policies(&self) -> Result<usize, DirectoryError> {
+        self.count_password_policies(PasswordPolicy::ends_given_passwords)
+    }
+
+    /// Returns whether a policy has `pwdMaxIdle`.
+    pub fn limits_idle_time(&self) -> Result<bool, DirectoryError> {
+        Ok(self.count_password_policies(|policy| policy.max_idle_s > 0)? > 0)
+    }
+
+    fn count_password_policies(&self, counts: fn(&PasswordPolicy) -> bool) -> Result<usize, DirectoryError> {
         self.password_policy_ids()?.into_iter().try_fold(0, |count, id| {
             let policy = self.with_entry(id, |entry| PasswordPolicy::read(&entry, &self.config.schema))?.flatten();
-            Ok(count + usize::from(policy.is_some_and(|policy| policy.ends_given_passwords())))
+            Ok(count + usize::from(policy.as_ref().is_some_and(counts)))
         })
     }
 

@@ -1,9 +1,10 @@
 //! Reviews access rules before they change, and for `healthcheck`.
 
-use bindery_directory::Exposure;
-use bindery_directory::{ReadView, Settings};
+use bindery_directory::access::Rule;
+use bindery_directory::{DirectoryError, Exposure, ReadView, Settings};
 use tonic::Status;
 
+use crate::admin::rule_names::MissingNames;
 use crate::admin::rule_needs::RuleNeeds;
 use crate::admin::rule_quirks;
 
@@ -33,6 +34,19 @@ pub fn review(view: &ReadView, next: &Settings, guard: bool) -> Result<Vec<Strin
     {
         let parent = view.open_delegation(next).map_err(|error| Status::internal(error.to_string()))?;
         warnings.extend(parent.map(|parent| format!("{}\n{DELEGATION_REMEDY}", describe_delegation(&parent))));
+    }
+    if next.custom_access_rules().is_some_and(|rules| Some(rules) != now.custom_access_rules()) {
+        warnings.extend(review_reach(view, next).map_err(|error| Status::internal(error.to_string()))?);
+    }
+    Ok(warnings)
+}
+
+/// Warns about rules that cannot reach the entries or accounts for which they are meant.
+fn review_reach(view: &ReadView, next: &Settings) -> Result<Vec<String>, DirectoryError> {
+    let mut warnings = Vec::from_iter(MissingNames::of(view, next)?.describe());
+    // Extended rules may admit logins only on some connections.
+    if !next.access_rules().iter().any(Rule::is_extended) && view.bars_all_logins(next)? {
+        warnings.push("only the administrator can log in: no rule grants \"by anonymous auth\" on userPassword".into());
     }
     Ok(warnings)
 }

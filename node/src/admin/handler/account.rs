@@ -8,6 +8,7 @@ use bindery_model::password::{self, Verdict};
 use bindery_proto::admin::{AccountState, GetAccountReply};
 use tonic::Status;
 
+use super::config::missing_policy;
 use crate::admin::convert;
 
 /// Returns the command that locks the account `dn`, and whether it is not disabled yet.
@@ -39,11 +40,14 @@ pub fn show(view: &ReadView, dn: &str, now_us: i64, passes_through: bool) -> Res
         }
         describe(account, now_us, &mut reply);
     }
-    if reply.policy.is_empty()
-        && let Some(named) = view.stored_values(id, "pwdPolicySubentry").map_err(failed)?.first()
-    {
-        let named = String::from_utf8_lossy(named);
-        reply.warnings.push(format!("no policy applies, because pwdPolicySubentry names {named}, which is not one"));
+    if reply.policy.is_empty() {
+        reply.warnings.extend(match view.stored_values(id, "pwdPolicySubentry").map_err(failed)?.first() {
+            Some(named) => {
+                let named = String::from_utf8_lossy(named);
+                Some(format!("no policy applies, because pwdPolicySubentry names {named}, which is not one"))
+            }
+            None => missing_policy(view, view.settings()).map_err(failed)?,
+        });
     }
     if passwords.is_empty() && view.rules_need_peer() {
         passwords = view.stored_values(id, "userPassword").map_err(failed)?;

@@ -2,13 +2,13 @@
 
 use bindery_directory::command::{Command, Operation, SetAdmin, SetSetting, Suffix};
 use bindery_directory::op::configure;
-use bindery_directory::{Identity, KNOWN_SETTINGS, ReadView};
+use bindery_directory::{ACCESS_RULES, DirectoryError, Identity, KNOWN_SETTINGS, ReadView, Settings};
 use bindery_proto::admin::config_change::Change;
 use bindery_proto::admin::{ChangeConfigRequest, ConfigChange, GetConfigReply, Setting};
 use tonic::Status;
 
 use super::access_review;
-use crate::admin::convert;
+use crate::admin::{convert, rule_quirks};
 
 /// The maximum number of changes per call. It exceeds the number of settings and suffixes.
 const CHANGES_MAX: usize = 1_000;
@@ -43,12 +43,47 @@ pub fn prepare(view: &ReadView, request: ChangeConfigRequest) -> Result<(Vec<Com
         return Err(Status::invalid_argument(format!("at most {CHANGES_MAX} changes at once")));
     }
     let operations = changes.into_iter().map(operation).collect::<Result<Vec<_>, Status>>()?;
+    let lost_backslash = operations.iter().find_map(|operation| match operation {
+        Operation::SetSetting(set) if set.name == ACCESS_RULES => rule_quirks::lost_backslash(set.value.as_ref()?),
+        _ => None,
+    });
     let (commands, next) = configure::prepare_all(view, &Identity::Admin, operations).map_err(convert::of_refusal)?;
     let mut warnings = access_review::review(view, &next, guard_access)?;
-    if next.password_policy() != view.settings().password_policy() {
-        warnings.extend(view.password_policy_warnings().map_err(|error| convert::of_refusal(error.into()))?);
+    warnings.extend(lost_backslash);
+    let is_same = |name| next.value(name) == view.settings().value(name);
+    if next.custom_access_rules().is_some() && is_same(ACCESS_RULES) && !is_same("access.preset") {
+        warnings.push("the custom access rules replace the preset; \"bindery access preset\" deletes them".to_owned());
     }
+    warnings.extend(review_policies(view, &next).map_err(|error| convert::of_refusal(error.into()))?);
     Ok((commands, warnings))
+}
+
+/// Warns if the settings `next` turn the password policy off, or lock accounts.
+fn review_policies(view: &ReadView, next: &Settings) -> Result<Vec<String>, DirectoryError> {
+    let (now, mut warnings) = (view.settings(), Vec::new());
+    if next.password_policy() != now.password_policy() {
+        warnings = view.password_policy_warnings()?;
+        // Settings usually come before the first load.
+        if next.naming_contexts().iter().any(|context| view.id_of(&context.norm).is_ok_and(|id| id.is_some())) {
+            warnings.extend(missing_policy(view, next)?);
+        }
+    }
+    if now.in_force().note_success_s.is_none() && next.in_force().note_success_s.is_some() && view.limits_idle_time()? {
+        warnings.push(
+            "pwdMaxIdle now applies, and locks all older accounts because their logins were not recorded; to undo that, \
+             remove pwdMaxIdle from the policy until logins have been recorded for that long"
+                .to_owned(),
+        );
+    }
+    Ok(warnings)
+}
+
+/// Explains it if the default password policy of `settings` does not exist.
+pub fn missing_policy(view: &ReadView, settings: &Settings) -> Result<Option<String>, DirectoryError> {
+    let Some(name) = settings.password_policy().and(settings.value("password.policy")) else { return Ok(None) };
+    let what =
+        format!("the setting password.policy names {name}, which is not a pwdPolicy entry: no policy is in force");
+    Ok(view.password_policy(Some(name.as_bytes()))?.is_none().then_some(what))
 }
 
 /// Describes a change for the audit log.

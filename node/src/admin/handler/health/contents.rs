@@ -8,6 +8,7 @@ use super::finding::{finding, ok};
 use super::groups::{self, Memberships};
 use super::passwords::{of_password_policy, of_passwords};
 use crate::admin::handler::access_review;
+use crate::admin::rule_names::{self, MissingNames};
 
 /// Enough pairs of entries to show a pattern.
 const PAIRS_SHOWN: usize = 3;
@@ -21,7 +22,9 @@ pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> 
     };
     let checks =
         [of_passwords(view, passes_through), of_password_policy(view), of_access(view), groups::of_definitions(view)];
-    let checks = checks.into_iter().chain(of_uuids(view).transpose()).chain(of_class_index(view).map(Ok));
+    let checks =
+        checks.into_iter().chain([of_uuids(view), of_rule_names(view)].into_iter().filter_map(Result::transpose));
+    let checks = checks.chain(of_class_index(view).map(Ok));
     checks.map(|found| found.unwrap_or_else(unreadable)).chain(Memberships::of(view).warnings()).collect()
 }
 
@@ -39,6 +42,15 @@ fn of_uuids(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {
     let what = format!("entries share an entryUUID, so sync replicas keep only one of them: {}", pairs.join("; "));
     let remedy = "replace the entryUUID of one of each pair with \"ldapmodify -e relax\", and check again";
     Ok((!pairs.is_empty()).then(|| finding("UUIDs", "", HealthLevel::Warning, what, remedy)))
+}
+
+fn of_rule_names(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {
+    const CHECK: &str = "names in access rules";
+    let missing = MissingNames::of(view, view.settings())?;
+    Ok(missing.describe().map(|what| match missing.is_certainly_wrong() {
+        true => finding(CHECK, "", HealthLevel::Warning, what, rule_names::REMEDY),
+        false => ok(CHECK, "", what),
+    }))
 }
 
 fn of_access(view: &ReadView) -> Result<HealthFinding, DirectoryError> {

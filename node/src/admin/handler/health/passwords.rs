@@ -8,6 +8,7 @@ use bindery_model::password;
 use bindery_proto::admin::{HealthFinding, HealthLevel};
 
 use super::finding::{finding, ok};
+use crate::admin::handler::config::missing_policy;
 
 /// The password scan stops after this time and reports on the entries that it has read.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,10 +19,13 @@ const WARNINGS_MAX: usize = 10;
 pub(super) fn of_password_policy(view: &ReadView) -> Result<HealthFinding, DirectoryError> {
     const CHECK: &str = "password policy";
     let name = view.settings().value("password.policy").unwrap_or("none");
-    if name != "none" && view.password_policy(None)?.is_none() {
-        let what =
-            format!("the setting password.policy names {name}, which is not a pwdPolicy entry: no policy is in force");
+    if let Some(what) = missing_policy(view, view.settings())? {
         let remedy = "add that entry, or name another (\"bindery config set password.policy DN\")";
+        return Ok(finding(CHECK, "", HealthLevel::Warning, what, remedy));
+    }
+    if view.settings().in_force().note_success_s.is_none() && view.limits_idle_time()? {
+        let what = "pwdMaxIdle has no effect, because logins are not recorded".to_owned();
+        let remedy = "remove it, set password.last_success, and add it again once logins have been recorded that long";
         return Ok(finding(CHECK, "", HealthLevel::Warning, what, remedy));
     }
     let mut warnings = view.password_policy_warnings()?;
