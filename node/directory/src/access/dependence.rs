@@ -11,6 +11,8 @@ use bindery_model::dn::NormDn;
 pub(crate) struct Dependence<'a> {
     /// A rule has a filter, `dnattr` or a set about the entry.
     pub(crate) on_values: bool,
+    /// A rule that the client can reach has a filter, a group or a set, so it may test membership.
+    pub(crate) on_groups: bool,
     /// A condition compares the entry's DN with the client's.
     on_position: bool,
     names: Vec<&'a NameTest>,
@@ -34,7 +36,14 @@ impl<'a> Dependence<'a> {
         let mut found = Dependence::default();
         for (at, rule) in rules.rules.iter().enumerate() {
             found.on_values |= rule.filter.is_some();
+            found.on_groups |= rule.filter.is_some();
             for step in &rule.by {
+                found.on_groups |= step.who.iter().any(|test| {
+                    matches!(
+                        rules.who[*test].bare(),
+                        WhoTest::Group { .. } | WhoTest::MadeGroup { .. } | WhoTest::Set { .. }
+                    )
+                });
                 for test in step.who.iter().filter(is_of_entry) {
                     match rules.who[*test].bare() {
                         WhoTest::Attribute(_) | WhoTest::Set { .. } => found.on_values |= may_apply(step)?,

@@ -140,7 +140,8 @@ impl Feed<'_> {
     pub fn needs_refresh(&self, change: &ParsedChange) -> Result<bool, OpError> {
         let ParsedChange { record, names: Some(names @ [old, new]), .. } = change else { return Ok(true) };
         let is_restricted = *self.presenter.asker.identity() != Identity::Admin;
-        let uses_groups = self.presenter.depends_on_groups() || is_restricted && self.view.config.access_uses_groups;
+        let uses_groups =
+            self.presenter.depends_on_groups() || self.rights_depend.on_groups && self.view.config.access_uses_groups;
         let sets = |prefix| record.differences.iter().any(|setting| setting.attribute.starts_with(prefix));
         match (record.kind(), &record.old_dn) {
             (RecordKind::BulkLoad, _) => Ok(true),

@@ -206,7 +206,7 @@ fn run(rule: &str, random: &mut Random) {
     }
     replicas.iter_mut().for_each(|replica| replica.follow(&node, usize::MAX, &readable));
     assert_eq!(replicas[0].refreshes, 0, "a whole copy needs no second transfer");
-    assert!(replicas.last().unwrap().refreshes == 0 || rule.contains("memberOf"));
+    assert_eq!(replicas.last().unwrap().refreshes, 0, "Bob never reaches the rule");
     assert!(replicas.iter().filter(|own| own.updates > 0 && own.refreshes > 0).count() > 10);
 }
 
