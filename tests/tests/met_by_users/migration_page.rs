@@ -147,6 +147,7 @@ fn u45_u50_the_migration_page_leads_to_the_switch_and_back() {
 
     new.delete(&dn("u1")).unwrap().ok();
     node.admin_ok(&["passwd", &dn("u2"), "--new-password-file", &file(node, "new", "set after the switch")]);
+    fails(&node.admin(&["load", "--mirror", &node.directory.join("all.ldif").display().to_string()]), "load.mirror");
     site.step();
     assert_eq!(users(site.address), "late partner reader u2");
     Client::connect(site.address).unwrap().bind(&dn("u2"), "set after the switch").unwrap().ok();

@@ -77,6 +77,8 @@ pub struct InForce {
     pub checks_added_content: bool,
     /// Logins are slowed down after many wrong passwords.
     pub throttles_guessing: bool,
+    /// A load may mirror its input.
+    pub allows_mirrors: bool,
     /// A login replaces a weak or fast hash.
     pub rehashes: bool,
     /// When new passwords are screened.
@@ -130,6 +132,7 @@ impl InForce {
             access_log: understood(values, "log.access", switch),
             change_log: understood(values, "log.access", |value| Some(value == "changes")),
             checks_added_content: understood(values, "access.add_content", switch),
+            allows_mirrors: understood(values, "load.mirror", switch),
             throttles_guessing: understood(values, "password.throttle", switch),
             rehashes: understood(values, "password.rehash", switch),
             screen: understood(values, "password.screen", Screen::find),

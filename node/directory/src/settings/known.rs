@@ -185,6 +185,12 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
         syntax: Syntax::LimitRules,
     },
     KnownSetting {
+        name: "load.mirror",
+        default: "on",
+        about: "Whether \"bindery load --mirror\" may change the directory",
+        syntax: Syntax::Switch,
+    },
+    KnownSetting {
         name: "log.access",
         default: "off",
         about: "Whether nodes log all LDAP requests, none, or only writes",

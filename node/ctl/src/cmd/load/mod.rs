@@ -211,7 +211,7 @@ pub async fn load(
         };
         let message = match next {
             Err(_) => return Err(timed_out(connection.timeout, resume)),
-            Ok(Err(status)) => return Err(CtlError::of_change(&status)),
+            Ok(Err(status)) => return Err(interrupted(&status, resume)),
             Ok(Ok(None)) => {
                 return Err(CtlError::Unknown("outcome unknown: the node ended the load without a summary".into()));
             }
@@ -253,6 +253,16 @@ fn resume_option(begin: &LoadBegin) -> &'static str {
         _ if begin.mirror => "--mirror",
         Existing::Replace => "--existing replace",
         Existing::Unspecified | Existing::Error | Existing::Skip => "--existing skip",
+    }
+}
+
+fn interrupted(status: &tonic::Status, resume: &str) -> CtlError {
+    match CtlError::of_change(status) {
+        // Only the transport gives an error a source. The node's own errors say what to do.
+        CtlError::Unknown(why) if std::error::Error::source(status).is_some() => {
+            CtlError::Unknown(format!("{why}\nthe node is gone; load again with {resume} to resume"))
+        }
+        error => error,
     }
 }
 

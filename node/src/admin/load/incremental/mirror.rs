@@ -31,8 +31,12 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// Makes the directory equal to `entries`. Blocks.
 pub fn run(job: &Job, entries: Placed, space: &SortSpace, runtime: &Handle) -> Result<End, Status> {
     // A stale version would hide differences.
-    if let Err(error) = runtime.block_on(job.shared.parts.reads.read(ReadLevel::Strict, 0)) {
-        return Err(Status::unavailable(format!("not applied: {error}")));
+    let read = runtime.block_on(job.shared.parts.reads.read(ReadLevel::Strict, 0));
+    let is_allowed = read.map(|read| read.view.settings().in_force().allows_mirrors);
+    if !is_allowed.map_err(|error| Status::unavailable(format!("not applied: {error}")))? && !job.options.dry_run {
+        return Ok(End::stopped(
+            "the setting load.mirror is off, because a mirror would undo the changes made in Bindery",
+        ));
     }
     let (counters, node) =
         (&job.counters, Node { job, runtime, has_written: Cell::new(false), length: Cell::default() });
