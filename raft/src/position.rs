@@ -23,7 +23,8 @@ impl fmt::Display for LogPosition {
 /// applies the same values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Stamp {
-    /// Microseconds since the Unix epoch. Never decreases within a term.
+    /// The leader's clock, in microseconds since the Unix epoch. It goes back if that clock is
+    /// corrected. The machine may have refused the earlier time, so only it can keep the maximum.
     pub time_us: u64,
     /// Fresh random bytes.
     pub random: [u8; 16],

@@ -18,7 +18,8 @@ use crate::data_dir::log::{open_log, reconcile_log, seed_log};
 use crate::errands::Shortcut;
 use crate::error::StartError;
 use crate::freshness::Freshness;
-use crate::machine::Machine;
+use crate::log::LogStore;
+use crate::machine::{Applied, Machine};
 use crate::member::{address, form, quiet, roll_call, upkeep};
 use crate::network::Network;
 use crate::options::Options;
@@ -166,6 +167,15 @@ fn seed(randomness: &dyn Randomness) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
+/// Returns the older checkpoint, unless the log will start after it. openraft purges a log that
+/// ends before the state, as an old copy does, and needs a snapshot that covers the purge.
+fn first_snapshot(machine: &dyn Machine, log: &LogStore) -> Applied {
+    let index = |state: &Applied| state.position.map(|position| position.index);
+    let (older, newer, (purged, last)) = (machine.durable(), machine.applied(), log.range());
+    let is_cut_off = index(&older) < purged.map(|id| id.index) || index(&newer) > last.map(|id| id.index);
+    if is_cut_off { newer } else { older }
+}
+
 /// Starts consensus under a stored identity.
 async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     let blocking = &inner.options.blocking;
@@ -202,7 +212,8 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     };
     let config = Arc::new(config(&inner.options)?);
     let applier = Applier::start(apply.clone(), blocking.clone(), log.watch_durable(), inner.options.fatal.clone());
-    let state_machine = StateMachine { state: apply.clone(), applier: applier.with_shortcut(shortcut) };
+    let first_snapshot = Arc::new(first_snapshot(&*inner.machine, &log));
+    let state_machine = StateMachine { state: apply.clone(), applier: applier.with_shortcut(shortcut), first_snapshot };
     let raft: Raft =
         runtime::scope(seed(&*inner.randomness), Raft::new(member.node_id, config, dialer, log.clone(), state_machine))
             .await
@@ -229,7 +240,6 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         quorums_heard: AtomicU64::new(0),
         receiving: tokio::sync::Mutex::new(()),
         changes: tokio::sync::Mutex::new(()),
-        last_stamp_us: AtomicU64::new(0),
         clocks: Clocks::new(inner.clock.clone()),
         stalls,
         tenure,

@@ -192,10 +192,9 @@ impl ApplyState {
         let Some(last) = batch.last_index() else { return Ok(()) };
         let count = batch.entries.len();
         let (mut entries, mut responders) = (Vec::with_capacity(count), Vec::with_capacity(count));
-        let (mut time_us, mut bytes) = (0, 0u64);
+        let mut bytes = 0u64;
         for (entry, responder) in batch.entries {
             if let EntryPayload::Normal(command) = &entry.payload {
-                time_us = time_us.max(command.time_us);
                 bytes += command.payload.len() as u64;
             }
             entries.push(committed(entry));
@@ -205,7 +204,6 @@ impl ApplyState {
         if replies.len() != responders.len() {
             return Err(MachineError::new("the state machine returned the wrong number of replies"));
         }
-        self.newest_time_us.fetch_max(time_us, Ordering::Relaxed);
         self.applied_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.applied.advance(last);
         answers::together(|| {

@@ -18,8 +18,6 @@ pub(crate) struct ApplyState {
     pub machine: Arc<dyn Machine>,
     pub applied: AppliedWaiters,
     pub pins: Arc<Pins>,
-    /// The latest timestamp applied since startup.
-    pub newest_time_us: AtomicU64,
     /// Command bytes applied since startup.
     pub applied_bytes: AtomicU64,
     pub(super) blocking: BlockingCalls,
@@ -34,7 +32,6 @@ impl ApplyState {
             machine,
             applied: AppliedWaiters::default(),
             pins: Arc::default(),
-            newest_time_us: AtomicU64::new(0),
             applied_bytes: AtomicU64::new(0),
             blocking,
             started: AtomicBool::new(false),

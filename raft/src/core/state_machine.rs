@@ -23,6 +23,8 @@ const COPY_BYTES: usize = 1 << 20;
 pub(crate) struct StateMachine {
     pub state: Arc<ApplyState>,
     pub applier: Applier,
+    /// The durable state that is reported as the snapshot while the core starts.
+    pub first_snapshot: Arc<Applied>,
 }
 
 fn machine_error(error: MachineError) -> io::Error {
@@ -128,12 +130,12 @@ impl RaftStateMachine<TC> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        let machine = self.state.machine.clone();
         if !self.state.started.load(Ordering::Acquire) {
-            let meta = meta_of(&self.state.blocking.run(move || machine.durable()).await)?;
+            let meta = meta_of(&self.first_snapshot)?;
             return Ok(meta.last_log_id.is_some().then_some(Snapshot { meta, snapshot: SnapshotData::Marker }));
         }
         let _idle = self.applier.idle().await?;
+        let machine = self.state.machine.clone();
         let source = self.state.blocking.run(move || machine.snapshot()).await.map_err(machine_error)?;
         let meta = meta_of(&source.applied())?;
         let Some(last) = &meta.last_log_id else { return Ok(None) };

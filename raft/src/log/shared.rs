@@ -19,8 +19,6 @@ pub(super) struct State {
     /// elsewhere.
     pub start: u64,
     pub tail: Tail,
-    /// The latest timestamp appended since the log was opened.
-    pub newest_time_us: u64,
 }
 
 pub(super) struct Shared {

@@ -149,7 +149,6 @@ impl LogStore {
             last,
             start: 0,
             tail: Tail::new(options.tail_cache_bytes, last.map_or(0, |l| l.index + 1)),
-            newest_time_us: 0,
         };
         let shared = Arc::new(Shared {
             backend,
@@ -206,10 +205,8 @@ impl LogStore {
             let mut state = self.shared.state.lock();
             for entry in entries {
                 let record = Record { log_id: entry.log_id, bytes: encode_entry(&entry) };
-                match &entry.payload {
-                    EntryPayload::Normal(command) => state.newest_time_us = state.newest_time_us.max(command.time_us),
-                    EntryPayload::Membership(_) => self.shared.epoch.advance(),
-                    EntryPayload::Blank => {}
+                if let EntryPayload::Membership(_) = entry.payload {
+                    self.shared.epoch.advance();
                 }
                 if state.last.is_none() {
                     state.start = entry.log_id.index;
@@ -281,11 +278,6 @@ impl LogStore {
     pub(super) fn first_index(&self) -> u64 {
         let state = self.shared.state.lock();
         state.purged.map_or(state.start, |p| p.index + 1)
-    }
-
-    /// Returns the latest timestamp appended since the log was opened.
-    pub fn newest_time_us(&self) -> u64 {
-        self.shared.state.lock().newest_time_us
     }
 
     /// Subscribes to the last durable index.

@@ -45,7 +45,7 @@ impl StoreBuilder<TC, LogStore, StateMachine, tempfile::TempDir> for Builder {
         let state = Arc::new(ApplyState::new(Arc::new(MemoryMachine::sparse()), calls.clone()));
         state.set_started();
         let applier = Applier::start(state.clone(), calls, durable, FatalHandler::default());
-        Ok((directory, log, StateMachine { state, applier }))
+        Ok((directory, log, StateMachine { state, applier, first_snapshot: Arc::default() }))
     }
 }
 

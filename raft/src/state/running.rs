@@ -23,7 +23,7 @@ use crate::log::LogStore;
 use crate::metrics::Metrics;
 use crate::rpc::envelope::Envelope;
 use crate::rpc::stalls::Stalls;
-use crate::types::{Command, StoredMembership, TC, Vote};
+use crate::types::{StoredMembership, TC, Vote};
 
 pub(crate) struct Running {
     pub id: u64,
@@ -46,7 +46,6 @@ pub(crate) struct Running {
     pub receiving: Mutex<()>,
     /// Held while this node changes the membership.
     pub changes: Mutex<()>,
-    pub last_stamp_us: AtomicU64,
     pub clocks: Clocks,
     pub stalls: Stalls,
     pub tenure: Arc<Tenure>,
@@ -111,15 +110,6 @@ impl Running {
             Ok(false) => Err(BarrierError::Stopped),
             Err(_) => Err(BarrierError::Deadline),
         }
-    }
-
-    /// Stamps a command with the time and random bytes. The time is never earlier than any stamp
-    /// that this process has seen.
-    pub fn stamp(&self, payload: bytes::Bytes, clock: &dyn Clock, random: [u8; 16]) -> Command {
-        let seen = self.log.newest_time_us().max(self.apply.newest_time_us.load(Ordering::Relaxed));
-        let now = clock.now_us().max(seen);
-        let time_us = self.last_stamp_us.fetch_max(now, Ordering::Relaxed).max(now);
-        Command { time_us, random, payload }
     }
 
     /// Returns this node's vote, and the time since it last heard from the leader that it voted

@@ -11,7 +11,7 @@ use crate::state::inner::Inner;
 use crate::state::proposals::Receiver;
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
-use crate::types::{Callback, TC, position};
+use crate::types::{Callback, Command, TC, position};
 
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, waiting: Receiver) {
     inner.spawn(serve(Arc::downgrade(inner), Arc::downgrade(running), waiting));
@@ -36,9 +36,10 @@ async fn submit(inner: &Inner, running: &Running, batch: Vec<Proposal>) {
     // One system call serves the whole batch.
     let mut random = vec![[0; 16]; batch.len()];
     inner.randomness.fill(random.as_flattened_mut());
+    let time_us = inner.clock.now_us();
     let writes = batch.into_iter().zip(random).map(|(Proposal { payload, answer, .. }, random)| {
         let callback = Callback(Box::new(move |result| answer.send(attempt(result))));
-        (running.stamp(payload, &*inner.clock, random), Some(callback))
+        (Command { time_us, random, payload }, Some(callback))
     });
     // A core that has ended drops the callbacks, and the callers take the outcome as unknown.
     let _ = running.raft.write_many(writes).await;

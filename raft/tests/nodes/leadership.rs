@@ -31,7 +31,7 @@ async fn a_leader_whose_clock_is_off_by_a_year_stamps_nothing_and_hands_over() {
     }
     assert_ne!(nodes.leader().await, wrong);
     let newest = nodes.nodes[(wrong + 1) % 3].machine.content().newest_time_us;
-    assert!(newest >= known);
+    assert!(known < newest && newest < SystemClock.now_us() + HOUR_US as u64, "{known} {newest}");
     // The node may lead again once its clock is corrected.
     clock.0.store(0, Ordering::Relaxed);
     nodes.until("it notices", |n| n.cluster(wrong).clock().is_some_and(|c| !c.is_off())).await;

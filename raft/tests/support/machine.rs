@@ -97,8 +97,7 @@ impl Machine for MemoryMachine {
                     Bytes::new()
                 }
                 Body::Command { stamp, payload } => {
-                    assert!(stamp.time_us >= newest.newest_time_us, "time never goes back");
-                    newest.newest_time_us = stamp.time_us;
+                    newest.newest_time_us = newest.newest_time_us.max(stamp.time_us);
                     newest.commands += 1;
                     let text = String::from_utf8_lossy(&payload).into_owned();
                     let (key, value) = text.split_once('=').unwrap_or((&text, ""));

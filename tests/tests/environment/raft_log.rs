@@ -45,6 +45,30 @@ fn recovery_refuses_a_store_that_is_older_than_the_log() {
 }
 
 #[test]
+fn a_node_starts_with_a_log_that_is_older_than_its_store() {
+    for nodes in [1, 3] {
+        let mut cluster = loaded(ClusterOptions { nodes, ..single() }, &people(1));
+        cluster.equal_dumps();
+        let (raft, old) = (cluster.nodes[0].data().join("raft"), cluster.path().join("old-raft"));
+        cluster.nodes[0].stop();
+        copy(&raft, &old);
+        cluster.nodes[0].start();
+        cluster.wait_ready(START_TIMEOUT);
+        load(&cluster.nodes[0], &person("newer", HASH));
+        cluster.nodes[0].stop();
+        fs::remove_dir_all(&raft).unwrap();
+        fs::rename(old, raft).unwrap();
+        for _ in 0..2 {
+            cluster.nodes[0].start();
+            cluster.wait_ready(START_TIMEOUT);
+            write_kib(&cluster.nodes[0], 1);
+            has(&cluster.equal_dumps(), "uid=newer,");
+            cluster.nodes[0].kill();
+        }
+    }
+}
+
+#[test]
 fn a_replay_fetches_nothing_from_another_cluster() {
     let mut cluster =
         with_an_old_store(ClusterOptions { nodes: 2, ..ClusterOptions::default() }, |node| write_kib(node, 1));
