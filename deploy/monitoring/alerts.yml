@@ -24,6 +24,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running, but does not hear the leader"
           description: "The node receives no changes, so the cluster survives one failure less."
+      - alert: BinderyNotReady
+        # Other alerts cover a node without a leader.
+        expr: bindery_ready_for_writes == 0 and on (instance) bindery_raft_leader_known == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a leader, but is not ready for writes"
+          description: "Its /ready?write says why: a damaged store, full disks, a clock jump, or data that it still fetches."
       - alert: BinderyPeerStalled
         # With few writes, no other alert notices a disk that hangs. A peer that has never
         # answered this leader has a lag, but no time of contact.

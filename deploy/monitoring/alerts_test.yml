@@ -317,3 +317,21 @@ tests:
             exp_annotations:
               summary: "The nodes run 2 different versions"
               description: "Finish the upgrade."
+  - name: BinderyNotReady
+    interval: 1m
+    input_series:
+      - {series: 'bindery_ready_for_writes{instance="a"}', values: "1x10"}
+      - {series: 'bindery_ready_for_writes{instance="b"}', values: "0x10"}
+      - {series: 'bindery_ready_for_writes{instance="c"}', values: "0x10"}
+      - {series: 'bindery_raft_leader_known{instance="a"}', values: "1x10"}
+      - {series: 'bindery_raft_leader_known{instance="b"}', values: "1x10"}
+      - {series: 'bindery_raft_leader_known{instance="c"}', values: "0x10"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyNotReady, exp_alerts: []}
+      - eval_time: 6m
+        alertname: BinderyNotReady
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: b}
+            exp_annotations:
+              summary: "b has a leader, but is not ready for writes"
+              description: "Its /ready?write says why: a damaged store, full disks, a clock jump, or data that it still fetches."

@@ -7,6 +7,7 @@ use crate::replica::read::Reads;
 use crate::replica::{clock, repair, seed};
 
 pub const DISK_HANGS: &str = "this node cannot store writes, because its disk hangs: check the disk";
+pub const LOW_ON_SPACE: &str = "the disks of most nodes are almost full: only deletions are accepted";
 
 /// Returns the reasons why this node cannot serve LDAP reads at its read level, if any.
 pub fn read_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads) -> Vec<String> {
@@ -41,7 +42,7 @@ pub fn write_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads, 
         reasons.push(why.to_owned());
     }
     if cluster.is_low_on_space() {
-        reasons.push("the disks of most nodes are almost full: only deletions are accepted".to_owned());
+        reasons.push(LOW_ON_SPACE.to_owned());
     }
     reasons
 }

@@ -78,7 +78,10 @@ impl Fetch for Fetcher {
             *last_warning = Some(Instant::now());
             let why = match failures.is_empty() {
                 true => "no other node is known; restore a backup if there is none".to_owned(),
-                false => format!("{}; one of these nodes must run and have the data", failures.join("; ")),
+                false => format!(
+                    "{}; one of these nodes must run and have the data, or else you must restore a backup",
+                    failures.join("; ")
+                ),
             };
             tracing::warn!(contains, damage, "the directory could not be fetched yet: {why}");
         }
@@ -157,7 +160,8 @@ impl Fetcher {
         let asked = client.fetch_snapshot(FetchSnapshotRequest { contains, cluster_id });
         let asked = tokio::time::timeout(READ_TIMEOUT, asked).await.map_err(|_| "no answer")?;
         let mut stream = asked.map_err(|status| status.message().to_owned())?.into_inner();
-        let mut writer = directory.begin_install()?;
+        let here = |error| format!("this node cannot store its copy: {error}");
+        let mut writer = directory.begin_install().map_err(here)?;
         loop {
             let next =
                 tokio::time::timeout(READ_TIMEOUT, stream.message()).await.map_err(|_| "the stream timed out")?;
@@ -167,9 +171,9 @@ impl Fetcher {
             if self.stopped.load(Ordering::Acquire) {
                 return Err("stopped".into());
             }
-            writer.chunk(&reply.data)?;
+            writer.chunk(&reply.data).map_err(here)?;
             if reply.last {
-                return Ok(writer.finish()?);
+                return Ok(writer.finish().map_err(here)?);
             }
         }
     }

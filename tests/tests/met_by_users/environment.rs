@@ -1,5 +1,6 @@
-//! Clock jumps and unresponsive name servers.
+//! Clock jumps, unresponsive name servers, and a log that nobody reads.
 
+use std::io::Read;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use crate::support::*;
 
 /// A preloaded library that replaces the resolver and the clock. Every name resolves to loopback.
 /// While the file `slow` exists, a lookup appends a byte to it and hangs. `AHEAD_S` shifts the
-/// wall clock.
+/// wall clock, until the file `right` exists.
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -27,7 +28,7 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
 }
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = syscall(SYS_clock_gettime, clock, time);
-    if (clock == CLOCK_REALTIME) time->tv_sec += atol(getenv("AHEAD_S"));
+    if (clock == CLOCK_REALTIME && access("right", F_OK) != 0) time->tv_sec += atol(getenv("AHEAD_S"));
     return result;
 }
 "#;
@@ -104,4 +105,45 @@ fn the_time_that_a_wrong_clock_has_left_behind_is_reported() {
     cluster.nodes[0].start();
     cluster.wait_ready(patience());
     assert_eq!(warnings(&cluster.nodes[0]), [true; 2]);
+}
+
+/// The refused write stays in the log, with its wrong time.
+#[test]
+fn writes_resume_once_the_clocks_are_corrected() {
+    let mut cluster = loaded(ClusterOptions::default(), &people(1));
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(|node| start_with_shim(node, 40 * 86_400));
+    cluster.wait_ready(patience());
+    let first = &cluster.nodes[0];
+    let add = || Client::admin(first.ldap).unwrap().add_person(SUFFIX, "later").unwrap();
+    eventually(first, |_| add().diagnostic.contains("bindery clock accept"));
+    assert_eq!(metric(first, "bindery_ready_for_writes"), 0.0);
+    cluster.nodes.iter().for_each(|node| drop(file(node, "right", "")));
+    eventually(first, |_| add().code == 0);
+    eventually(first, |node| metric(node, "bindery_ready_for_writes") == 1.0);
+}
+
+#[test]
+fn a_log_that_nobody_reads_does_not_stop_the_node() {
+    let mut cluster = ProcessCluster::prepare(single());
+    let pipe = cluster.path().join("pipe");
+    succeeds(&Command::new("mkfifo").arg(&pipe).output().unwrap(), "");
+    let mut reader = std::fs::File::options().read(true).write(true).open(&pipe).unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"exec "$@" 2> "$0""#]).arg(&pipe);
+    cluster.nodes[0].start_behind(shell);
+    cluster.wait_ready(patience());
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "log.access", "on"]);
+    let mut client = Client::admin(node.ldap).unwrap();
+    let mut request = || assert_eq!(client.delete(&dn(&"x".repeat(200))).unwrap().code, 32);
+    (0..5_000).for_each(|_| request());
+    let mut read = || {
+        let mut bytes = vec![0; 2 << 20];
+        let length = reader.read(&mut bytes).unwrap();
+        String::from_utf8_lossy(&bytes[..length]).into_owned()
+    };
+    read();
+    request();
+    has(&read(), "lines of the log were dropped");
 }

@@ -17,7 +17,7 @@ use crate::admin::shared::Shared;
 use crate::host::{disk, process};
 use crate::observe::activity;
 use crate::observe::activity::operations::OperationTotals;
-use crate::observe::readiness::{DISK_HANGS, read_obstacles};
+use crate::observe::readiness::{DISK_HANGS, LOW_ON_SPACE, read_obstacles};
 use crate::replica::{clock, last_backup, repair, seed};
 use crate::tls::InUse;
 
@@ -63,6 +63,9 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     }
     if status.trouble.is_empty() && seed::is_pending(&parts.directory.view()) {
         status.trouble = seed::PENDING.to_owned();
+    }
+    if status.trouble.is_empty() && parts.cluster.is_low_on_space() {
+        status.trouble = LOW_ON_SPACE.to_owned();
     }
     if cluster.disk_hangs {
         status.trouble = DISK_HANGS.to_owned();

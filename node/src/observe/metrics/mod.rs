@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bindery_directory::Directory;
-use bindery_raft::{Cluster, ClusterStatus, Role};
+use bindery_raft::{Cluster, ClusterStatus, Role, SystemClock};
 use parking_lot::Mutex;
 
 use super::activity::Activity;
 use super::activity::operations::{self, Totals};
+use super::readiness::write_obstacles;
 use crate::host::{disk, process};
 use crate::replica::last_backup;
 use crate::replica::machine::Checkpoints;
@@ -68,6 +69,8 @@ impl Sources {
         text.known("process_resident_memory_bytes", "Resident memory of this node.", process::resident_bytes());
         text.known("process_open_fds", "Open file descriptors.", process::open_descriptors());
         text.gauge("bindery_memory_limit_bytes", "Configured memory limit of the process.", self.memory_bytes);
+        let is_ready = write_obstacles(&self.cluster, &self.directory, &self.reads, &SystemClock).is_empty();
+        text.gauge("bindery_ready_for_writes", "1 while /ready?write returns 200, else 0.", u8::from(is_ready));
     }
 
     fn reads(&self, text: &mut Exposition) {

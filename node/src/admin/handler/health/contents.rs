@@ -30,7 +30,8 @@ pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> 
 
 fn of_class_index(view: &ReadView) -> Option<HealthFinding> {
     let index = view.indexes().find(view.schema().object_class_attribute()?);
-    let is_missing = index.is_none_or(|index| !index.maintained().has(IndexTypes::EQUALITY));
+    let is_missing =
+        view.settings().is_bootstrapped() && index.is_none_or(|index| !index.maintained().has(IndexTypes::EQUALITY));
     let what = "objectClass has no equality index, so searches miss aliases, referrals and collective attributes";
     let remedy = "run \"bindery index add objectClass eq\"";
     is_missing.then(|| finding("class index", "", HealthLevel::Warning, what.to_owned(), remedy))
