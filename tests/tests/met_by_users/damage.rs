@@ -4,7 +4,8 @@ use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, signal, stop_equal};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, signal, stop_equal};
+use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;
 
 use crate::support::*;
@@ -129,4 +130,29 @@ fn u87_a_single_node_reports_the_remedy_and_serves_its_intact_pages() {
     assert_eq!(health.status.code(), Some(2));
     has(&text(&health), "restore a backup");
     assert_eq!(found(node, "(uid=u1)"), Some(1));
+}
+
+#[test]
+fn one_node_rebuilds_its_store_from_the_log_and_repairs_the_others() {
+    let mut cluster = ProcessCluster::three();
+    let mut admin = Client::admin(cluster.nodes[0].ldap).unwrap();
+    admin.add_suffix().unwrap().ok();
+    (0..PEOPLE).for_each(|n| drop(admin.add_person(SUFFIX, &format!("u{n}")).unwrap().ok()));
+    admin.modify(&dn("u300"), &[(Replace, "description", &[MARKER])]).unwrap().ok();
+    (0..PEOPLE).for_each(|n| drop(admin.modify(&dn("u1"), &[(Replace, "sn", &[&n.to_string()])]).unwrap().ok()));
+    let before = cluster.equal_dumps();
+    for node in &mut cluster.nodes {
+        node.stop();
+        flip_bits(node, MARKER);
+    }
+    cluster.nodes.iter_mut().for_each(Node::start);
+    for node in &cluster.nodes {
+        eventually(node, |node| found(node, "(uid=u300)").is_none() && answers(node, "/ready", 503, "is damaged"));
+    }
+    let first = &mut cluster.nodes[0];
+    first.stop();
+    std::fs::rename(first.data().join("store"), first.directory.join("damaged")).unwrap();
+    first.start();
+    cluster.nodes.iter().for_each(|node| eventually(node, |node| answers(node, "/ready?write", 200, "")));
+    assert_eq!(cluster.equal_dumps(), before);
 }
