@@ -76,7 +76,7 @@ fn u83_the_daily_backups_can_be_listed() {
     let folder = tempfile::tempdir().unwrap();
     let (old, new) = ("directory-2025-01-01T000000Z.bindery", "directory-2025-01-02T000000Z.bindery");
     for name in [new, old, "directory-2025-01-03T000000Z.bindery.partial.1"] {
-        std::fs::write(folder.path().join(name), "").unwrap();
+        std::fs::write(folder.path().join(name), "data").unwrap();
     }
     assert_eq!(text(&run_in(folder.path(), "backup --list .")), format!("./{old}\n./{new}\n"));
     fails(&run_in(folder.path(), "backup --list nowhere"), "nowhere");

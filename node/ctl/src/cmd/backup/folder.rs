@@ -86,13 +86,13 @@ pub fn remove_partial_files(dir: &Path) -> io::Result<()> {
     files(dir, is_partial)?.into_iter().try_for_each(std::fs::remove_file)
 }
 
-/// Records that the next backups come from `cluster_id`. If the earlier ones came from another
+/// Records that the backup `next` comes from `cluster_id`. If the earlier ones came from another
 /// cluster, it first takes the last of them out of the rotation, and returns its new path.
-pub fn claim(dir: &Path, cluster_id: &str) -> io::Result<Option<PathBuf>> {
+pub fn claim(dir: &Path, cluster_id: &str, next: &Path) -> io::Result<Option<PathBuf>> {
     let record = dir.join(CLUSTER_FILE);
     let last = match std::fs::read(&record) {
         Ok(known) if known == cluster_id.as_bytes() => return Ok(None),
-        Ok(_) => last_of_former_cluster(dir)?,
+        Ok(_) => last_of_former_cluster(dir, next)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
     };
@@ -108,9 +108,12 @@ pub fn claim(dir: &Path, cluster_id: &str) -> io::Result<Option<PathBuf>> {
     Ok(kept)
 }
 
-/// Returns the newest backup, unless an earlier call of [`claim`] has already renamed it.
-fn last_of_former_cluster(dir: &Path) -> io::Result<Option<PathBuf>> {
-    Ok(all_backups(dir)?.pop().filter(|last| timestamp(name_of(last), SUFFIX).is_some()))
+/// Returns the last backup before `next`, unless [`claim`] has already renamed it.
+fn last_of_former_cluster(dir: &Path, next: &Path) -> io::Result<Option<PathBuf>> {
+    Ok(all_backups(dir)?
+        .into_iter()
+        .rfind(|path| path.as_path() < next)
+        .filter(|last| timestamp(name_of(last), SUFFIX).is_some()))
 }
 
 #[cfg(test)]
@@ -151,14 +154,15 @@ mod tests {
     fn the_last_backup_of_each_cluster_leaves_the_rotation() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path();
-        let [first, _] = [0, 1].map(|seconds| add(dir, &name(at(seconds))));
+        let [first, _, future] = [0, 1, 99].map(|seconds| add(dir, &name(at(seconds))));
+        let claim = |dir: &Path, id| claim(dir, id, &dir.join(name(at(9))));
         (0..2).for_each(|_| assert_eq!(claim(dir, "a").unwrap(), None));
         let kept = claim(dir, "b").unwrap().unwrap();
         assert!(kept.ends_with("directory-2025-12-17T193321Z-former-cluster.bindery"), "{kept:?}");
         // Cluster b never got a backup.
         assert_eq!(claim(dir, "c").unwrap(), None);
-        assert_eq!(backups(dir).unwrap(), std::slice::from_ref(&first));
-        assert_eq!(all_backups(dir).unwrap(), [first, kept]);
+        assert_eq!(backups(dir).unwrap(), [first.clone(), future.clone()]);
+        assert_eq!(all_backups(dir).unwrap(), [first, kept, future]);
         add(dir, &name(at(2)));
         assert!(claim(dir, "d").unwrap().is_some());
     }

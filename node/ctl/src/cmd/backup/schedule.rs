@@ -54,7 +54,7 @@ async fn write(connect: &ConnectArgs, dir: &Path, fresh: &Path) -> Result<(), Ct
     if status.cluster_id.is_empty() {
         return Err(CtlError::Unreachable(format!("{} is looking for its cluster", status.answered_by)));
     }
-    if let Some(kept) = folder::claim(dir, &status.cluster_id).map_err(|error| CtlError::file(dir, &error))? {
+    if let Some(kept) = folder::claim(dir, &status.cluster_id, fresh).map_err(|error| CtlError::file(dir, &error))? {
         output::note(&format!(
             "warning: this is not the cluster of the earlier backups, so check that it has your data; the last of \
              them stays until you delete it: {}",
