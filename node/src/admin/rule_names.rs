@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use bindery_directory::access::{Pattern, Style, Who};
+use bindery_directory::access::{Clause, Grant, Pattern, Rights, Rule, Style, Then, Who};
 use bindery_directory::{DirectoryError, ReadView, Settings};
 use bindery_model::dn::NormDn;
 
@@ -16,19 +16,20 @@ pub const REMEDY: &str = "rules do not follow renames: correct the output of \"b
 /// The DNs without an entry, as the rules spell them.
 #[derive(Default)]
 pub struct MissingNames {
-    targets_and_groups: BTreeSet<String>,
-    /// A client with a certificate needs no entry, so these can be intended.
-    clients: BTreeSet<String>,
+    /// Targets and groups to which a rule denies something.
+    restricted: BTreeSet<String>,
+    /// These can be intended. A rule may let someone create its target, and a client with a
+    /// certificate needs no entry.
+    others: BTreeSet<String>,
 }
 
 impl MissingNames {
     pub fn of(view: &ReadView, settings: &Settings) -> Result<MissingNames, DirectoryError> {
         let mut missing = MissingNames::default();
         for rule in settings.access_rules() {
-            let targets = rule.to.dn.iter().map(|dn| (dn, false));
-            for (dn, is_client) in targets.chain(rule.by.iter().flat_map(|clause| &clause.who).filter_map(named)) {
+            for (dn, is_restricted) in names(&rule) {
                 if is_missing(view, settings, dn)? {
-                    let names = if is_client { &mut missing.clients } else { &mut missing.targets_and_groups };
+                    let names = if is_restricted { &mut missing.restricted } else { &mut missing.others };
                     names.insert(dn.text.clone());
                 }
             }
@@ -36,12 +37,14 @@ impl MissingNames {
         Ok(missing)
     }
 
-    pub fn is_certainly_wrong(&self) -> bool {
-        !self.targets_and_groups.is_empty()
+    /// Returns whether a rename may have lifted a restriction.
+    pub fn may_expose(&self) -> bool {
+        !self.restricted.is_empty()
     }
 
     pub fn describe(&self) -> Option<String> {
-        let names: Vec<_> = self.targets_and_groups.iter().chain(&self.clients).map(String::as_str).collect();
+        let names: Vec<_> =
+            self.restricted.iter().chain(self.others.difference(&self.restricted)).map(String::as_str).collect();
         let (shown, rest) = names.split_at(names.len().min(NAMES_SHOWN));
         let more = if rest.is_empty() { String::new() } else { format!("; and {} more", rest.len()) };
         (!names.is_empty())
@@ -49,12 +52,27 @@ impl MissingNames {
     }
 }
 
-/// Returns the DN in a condition, and whether it is the client's.
-fn named(who: &Who) -> Option<(&Pattern, bool)> {
+/// Returns the DNs in a rule, each with whether it is a target or group that the rule restricts.
+fn names(rule: &Rule) -> impl Iterator<Item = (&Pattern, bool)> {
+    // Whoever matches no clause gets nothing.
+    let covers_users = rule.by.iter().any(|clause| matches!(clause.who[..], [] | [Who::Users]));
+    let target = rule.to.dn.iter().map(move |dn| (dn, !covers_users || rule.by.iter().any(denies)));
+    target.chain(rule.by.iter().flat_map(|clause| clause.who.iter().filter_map(|who| named(who, denies(clause)))))
+}
+
+fn denies(clause: &Clause) -> bool {
+    match clause.grant {
+        Grant::Set(rights) => !rights.has(Rights::READ) && clause.then == Then::Stop,
+        Grant::Add(_) => false,
+        Grant::Remove(_) => true,
+    }
+}
+
+fn named(who: &Who, denies: bool) -> Option<(&Pattern, bool)> {
     match who {
-        Who::Dn(dn) => Some((dn, true)),
-        Who::Group { dn, .. } => Some((dn, false)),
-        Who::Real(inner) => named(inner),
+        Who::Dn(dn) => Some((dn, false)),
+        Who::Group { dn, .. } => Some((dn, denies)),
+        Who::Real(inner) => named(inner, denies),
         _ => None,
     }
 }
@@ -68,4 +86,25 @@ fn is_missing(view: &ReadView, settings: &Settings, dn: &Pattern) -> Result<bool
     let Some(context) = settings.naming_context_of(&name) else { return Ok(false) };
     // Rules usually come before the first load.
     Ok(view.id_of(&context.norm)?.is_some() && view.id_of(&name)?.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_name_that_a_rule_restricts_can_expose_something() {
+        for (rule, expected) in [
+            ("dn.subtree=o=a by self read", true),
+            ("dn.subtree=o=a by users none by * read", true),
+            ("dn.subtree=o=a by self write by * break", false),
+            ("dn.subtree=o=a by users read", false),
+            ("* by group=o=a auth by * read", true),
+            ("* by group=o=a write by * none", false),
+            ("* by dn=o=a none", false),
+        ] {
+            let rules = bindery_directory::access::parse(&format!("access to {rule}")).unwrap();
+            assert_eq!(names(&rules[0]).map(|(_, restricted)| restricted).collect::<Vec<_>>(), [expected], "{rule}");
+        }
+    }
 }

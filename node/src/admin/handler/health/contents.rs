@@ -48,7 +48,7 @@ fn of_uuids(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {
 fn of_rule_names(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {
     const CHECK: &str = "names in access rules";
     let missing = MissingNames::of(view, view.settings())?;
-    Ok(missing.describe().map(|what| match missing.is_certainly_wrong() {
+    Ok(missing.describe().map(|what| match missing.may_expose() {
         true => finding(CHECK, "", HealthLevel::Warning, what, rule_names::REMEDY),
         false => ok(CHECK, "", what),
     }))
