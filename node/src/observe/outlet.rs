@@ -1,7 +1,8 @@
 //! Writes the lines of the log, and drops them while nobody reads.
 //!
-//! A line is written by the thread that logs it, so a crash loses none. But a pipe or a terminal
-//! can stop for good, and that must not stop the node.
+//! A line is written by the thread that logs it, so a crash loses none. But the reader of a pipe
+//! or socket can stop for good, and that must not stop the node. A terminal can still block it,
+//! because it counts as ready with any room at all.
 
 use std::io::{self, Write};
 use std::os::fd::AsFd;

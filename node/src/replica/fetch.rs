@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bindery_directory::Directory;
+use bindery_directory::{Directory, DirectoryError};
 use bindery_proto::admin::FetchSnapshotRequest;
 use bindery_proto::admin::peer_client::PeerClient;
 use bindery_raft::{MachineError, Network, Peer};
@@ -79,7 +79,7 @@ impl Fetch for Fetcher {
             let why = match failures.is_empty() {
                 true => "no other node is known; restore a backup if there is none".to_owned(),
                 false => format!(
-                    "{}; one of these nodes must run and have the data, or else you must restore a backup",
+                    "{}; one of these nodes must run and have the data; if no node has it, restore a backup",
                     failures.join("; ")
                 ),
             };
@@ -160,7 +160,10 @@ impl Fetcher {
         let asked = client.fetch_snapshot(FetchSnapshotRequest { contains, cluster_id });
         let asked = tokio::time::timeout(READ_TIMEOUT, asked).await.map_err(|_| "no answer")?;
         let mut stream = asked.map_err(|status| status.message().to_owned())?.into_inner();
-        let here = |error| format!("this node cannot store its copy: {error}");
+        let here = |error| match error {
+            DirectoryError::Bundle(_) => error.to_string(),
+            _ => format!("this node cannot store its copy: {error}"),
+        };
         let mut writer = directory.begin_install().map_err(here)?;
         loop {
             let next =

@@ -2,7 +2,7 @@
 
 use bindery_directory::command::{Command, Operation, SetAdmin, SetSetting, Suffix};
 use bindery_directory::op::configure;
-use bindery_directory::{ACCESS_RULES, DirectoryError, Identity, KNOWN_SETTINGS, ReadView, Settings};
+use bindery_directory::{ACCESS_RULES, DirectoryError, Identity, KNOWN_SETTINGS, PROTOCOL_LEVEL, ReadView, Settings};
 use bindery_proto::admin::config_change::Change;
 use bindery_proto::admin::{ChangeConfigRequest, ConfigChange, GetConfigReply, Setting};
 use tonic::Status;
@@ -69,11 +69,11 @@ fn review_policies(view: &ReadView, next: &Settings) -> Result<Vec<String>, Dire
         }
     }
     if now.in_force().note_success_s.is_none() && next.in_force().note_success_s.is_some() && view.limits_idle_time()? {
-        warnings.push(
-            "pwdMaxIdle now applies, and locks all older accounts because their logins were not recorded; to undo that, \
-             remove pwdMaxIdle from the policy until logins have been recorded for that long"
-                .to_owned(),
-        );
+        let when = if view.feature_level() < PROTOCOL_LEVEL { "after \"bindery feature raise\"" } else { "at once" };
+        warnings.push(format!(
+            "pwdMaxIdle now applies, and locks older accounts without a recorded login {when}; to prevent that, remove \
+             it from the policy until logins have been recorded for that long"
+        ));
     }
     Ok(warnings)
 }

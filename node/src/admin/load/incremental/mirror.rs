@@ -35,7 +35,8 @@ pub fn run(job: &Job, entries: Placed, space: &SortSpace, runtime: &Handle) -> R
     let is_allowed = read.map(|read| read.view.settings().in_force().allows_mirrors);
     if !is_allowed.map_err(|error| Status::unavailable(format!("not applied: {error}")))? && !job.options.dry_run {
         return Ok(End::stopped(
-            "the setting load.mirror is off, because a mirror would undo the changes made in Bindery",
+            "mirrors are turned off, because they undo the changes made in Bindery; if you want that, run \
+             \"bindery config set load.mirror on\"",
         ));
     }
     let (counters, node) =
