@@ -256,3 +256,17 @@ fn index_types_that_an_attribute_cannot_have_are_not_counted_and_do_not_fail_a_r
     succeeds(&add("eq,ordering"), "nothing to do");
     fails(&add("ordering"), "allow none of these");
 }
+
+#[test]
+fn a_definition_that_a_setting_names_is_not_dropped() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    let schema = "attributetype ( 1.3.6.1.4.1.99999.1 NAME 'motto' SUP name )\n\
+                  objectclass ( 1.3.6.1.4.1.99999.2 NAME 'team' SUP top STRUCTURAL MUST cn MAY ( member $ motto ) )\n";
+    node.admin_ok(&["schema", "add", &file(node, "team.schema", schema)]);
+    fails(&node.admin(&["schema", "drop", "motto"]), "bindery: it is in use");
+    node.admin_ok(&["config", "set", "groups.member_of", "team:member"]);
+    fails(&node.admin(&["schema", "drop", "team"]), "the setting groups.member_of names team");
+    node.admin_ok(&["config", "unset", "groups.member_of"]);
+    node.admin_ok(&["schema", "drop", "team"]);
+}

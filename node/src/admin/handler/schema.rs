@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use bindery_directory::command::Command;
 use bindery_directory::op::{schema_add, schema_change};
-use bindery_directory::{Identity, ReadView};
+use bindery_directory::{ACCESS_RULES, Identity, KNOWN_SETTINGS, KnownSetting, OpError, ReadView};
 use bindery_model::schema::{AttributeType, DefinitionKind, Merge, MergeMode, Merged, ObjectClass, Schema, Verdict};
 use bindery_proto::admin::add_schema_request::File;
 use bindery_proto::admin::schema_definition::Kind;
@@ -108,7 +108,28 @@ pub fn prepare_drop(view: &ReadView, name: &str) -> Result<Command, Status> {
             return Err(Status::invalid_argument(what));
         }
     };
-    schema_change::prepare_drop(view, &Identity::Admin, kind, name).map_err(convert::of_refusal)
+    // Apply words this refusal too, so it cannot change at its source.
+    let without_line =
+        |error: OpError| OpError { diagnostic: error.diagnostic.trim_start_matches("line 0: ").to_owned(), ..error };
+    let command = schema_change::prepare_drop(view, &Identity::Admin, kind, name);
+    let command = command.map_err(|error| convert::of_refusal(without_line(error)))?;
+    match setting_that_needs(view, kind, name) {
+        Some(setting) => {
+            Err(Status::failed_precondition(format!("the setting {setting} names {name}; change it first")))
+        }
+        None => Ok(command),
+    }
+}
+
+/// Returns a setting that would be invalid without the definition. Access rules may outlive it.
+fn setting_that_needs(view: &ReadView, kind: DefinitionKind, name: &str) -> Option<&'static str> {
+    let (before, mut after) = (view.schema(), view.schema().as_ref().clone());
+    after.remove(kind, name).ok()?;
+    let breaks = |known: &&KnownSetting| {
+        let value = view.settings().value(known.name).filter(|_| known.name != ACCESS_RULES);
+        value.is_some_and(|value| known.check(value, before).is_ok() && known.check(value, &after).is_err())
+    };
+    KNOWN_SETTINGS.iter().find(breaks).map(|known| known.name)
 }
 
 fn unknown(name: &str) -> Status {
