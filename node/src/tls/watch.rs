@@ -24,15 +24,14 @@ pub async fn watch(certificates: Certificates, mut stop: tokio::sync::watch::Rec
             return;
         }
     };
-    let mut last_error = (String::new(), String::new());
     let mut warned: Option<Instant> = None;
     loop {
         let mut changed = false;
         if let Some(tls) = &certificates.cluster {
-            changed |= log_refresh("cluster.tls", tls.refresh(), &mut last_error.0);
+            changed |= log_refresh("cluster.tls", tls.reload_error(), tls.refresh());
         }
         if let Some(tls) = &certificates.ldap {
-            changed |= log_refresh("ldap.tls", tls.refresh(), &mut last_error.1);
+            changed |= log_refresh("ldap.tls", tls.reload_error(), tls.refresh());
         }
         if changed || warned.is_none_or(|at| at.elapsed() >= DAY) {
             warn_about_expiry(&certificates);
@@ -48,10 +47,9 @@ pub async fn watch(certificates: Certificates, mut stop: tokio::sync::watch::Rec
 
 /// Logs the result of a refresh, unless it repeats the last error. Returns whether new
 /// certificates are in use.
-fn log_refresh(purpose: &str, refreshed: Result<bool, TlsError>, last_error: &mut String) -> bool {
+fn log_refresh(purpose: &str, last_error: Option<String>, refreshed: Result<bool, TlsError>) -> bool {
     match refreshed {
         Ok(changed) => {
-            last_error.clear();
             if changed {
                 tracing::info!("{purpose}: new certificates are in use; open connections are not affected");
             }
@@ -59,11 +57,10 @@ fn log_refresh(purpose: &str, refreshed: Result<bool, TlsError>, last_error: &mu
         }
         Err(error) => {
             let text = error.to_string();
-            if *last_error != text {
+            if last_error.as_ref() != Some(&text) {
                 tracing::warn!(
                     "{purpose}: the changed files cannot be used, so the old certificate stays in use: {text}"
                 );
-                *last_error = text;
             }
             false
         }

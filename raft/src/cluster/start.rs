@@ -212,7 +212,10 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     };
     let config = Arc::new(config(&inner.options)?);
     let applier = Applier::start(apply.clone(), blocking.clone(), log.watch_durable(), inner.options.fatal.clone());
-    let first_snapshot = Arc::new(first_snapshot(&*inner.machine, &log));
+    let first_snapshot = {
+        let (machine, log) = (inner.machine.clone(), log.clone());
+        Arc::new(blocking.run(move || first_snapshot(&*machine, &log)).await)
+    };
     let state_machine = StateMachine { state: apply.clone(), applier: applier.with_shortcut(shortcut), first_snapshot };
     let raft: Raft =
         runtime::scope(seed(&*inner.randomness), Raft::new(member.node_id, config, dialer, log.clone(), state_machine))

@@ -6,7 +6,12 @@ use std::io::{Cursor, Error, ErrorKind, Read, Result};
 const BLOCK_BYTES: u64 = 8 << 10;
 
 /// The offset and the magic number of formats that people try to load, with the remedy.
-const FOREIGN: [(usize, &[u8], &str); 6] = [
+const FOREIGN: [(usize, &[u8], &str); 7] = [
+    (
+        0,
+        b"bindery bundle\n",
+        "this is a backup; \"bindery dump --from\" turns it into LDIF, and \"bindery restore\" into a new cluster",
+    ),
     (0, b"PK\x03\x04", "this is a zip archive; unpack it, or use \"unzip -p FILE | bindery load -\""),
     (0, b"7z\xbc\xaf\x27\x1c", "this is a 7z archive; unpack it first"),
     (257, b"ustar\0", TAR),

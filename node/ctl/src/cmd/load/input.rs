@@ -20,7 +20,6 @@ const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 const XZ_MAGIC: &[u8] = b"\xfd7zXZ\0";
 const BZIP2_MAGIC: &[u8] = b"BZh";
-const BACKUP_MAGIC: &[u8] = b"bindery bundle\n";
 /// The file chooses how much memory its decoder takes. `xz -9` needs 65 MiB.
 const XZ_MEMORY_KIB_MAX: u32 = 256 << 10;
 
@@ -29,17 +28,7 @@ const XZ_MEMORY_KIB_MAX: u32 = 256 << 10;
 /// # Errors
 /// The file cannot be read.
 pub fn open(path: &Path) -> Result<(Input, Option<u64>), CtlError> {
-    let (mut input, total) = open_bytes(path)?;
-    let mut front = Vec::new();
-    let read = input.by_ref().take(BACKUP_MAGIC.len() as u64).read_to_end(&mut front);
-    read.map_err(|error| CtlError::file(path, &error))?;
-    if front == BACKUP_MAGIC {
-        return Err(CtlError::Local(format!(
-            "{}: this is a backup; \"bindery dump --from\" turns it into LDIF, and \"bindery restore\" into a new cluster",
-            path.display()
-        )));
-    }
-    let input = Box::new(Cursor::new(front).chain(input));
+    let (input, total) = open_bytes(path)?;
     let (input, width) = encoding::decoded(input).map_err(|error| CtlError::file(path, &error))?;
     Ok((Box::new(FileUrls::new(input)), total.map(|total| total / width)))
 }

@@ -31,9 +31,11 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// Makes the directory equal to `entries`. Blocks.
 pub fn run(job: &Job, entries: Placed, space: &SortSpace, runtime: &Handle) -> Result<End, Status> {
     // A stale version would hide differences.
-    let read = runtime.block_on(job.shared.parts.reads.read(ReadLevel::Strict, 0));
-    let is_allowed = read.map(|read| read.view.settings().in_force().allows_mirrors);
-    if !is_allowed.map_err(|error| Status::unavailable(format!("not applied: {error}")))? && !job.options.dry_run {
+    let is_allowed = match runtime.block_on(job.shared.parts.reads.read(ReadLevel::Strict, 0)) {
+        Ok(read) => read.view.settings().in_force().allows_mirrors,
+        Err(error) => return Err(Status::unavailable(format!("not applied: {error}"))),
+    };
+    if !is_allowed && !job.options.dry_run {
         return Ok(End::stopped(
             "mirrors are turned off, because they undo the changes made in Bindery; if you want that, run \
              \"bindery config set load.mirror on\"",
