@@ -42,8 +42,10 @@ mod whole;
 
 pub use access::{Identity, Peer};
 pub use bindery_store::TreeDigest;
+pub use change::allocation::IdMagic;
 pub use change::context::CLOCK_JUMP_MAX_US;
 pub use change::op;
+pub use change::vacated::Vacated;
 pub use command::{CHAINS_LEVEL, LOCKS_LEVEL, PROTOCOL_LEVEL};
 pub use directory::{Directory, DirectoryOptions, SnapshotWriter};
 pub use error::{BundleError, DirectoryError, OpError, OpErrorKind};

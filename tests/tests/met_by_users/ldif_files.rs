@@ -169,7 +169,7 @@ fn u32_a_load_changes_the_base_dn_and_a_dump_can_keep_lines_whole() {
     let ldif = format!(
         "dn: dc=old\nobjectClass: domain\ndc: old\n\ndn:: Y249ZyxkYz1vbGQ=\nobjectClass: groupOfUniqueNames\n\
          objectClass: labeledURIObject\nuniqueMember: cn={long}, DC=O\n ld#'1'B\nuniqueMember: cn=a,dc=bold\n\
-         description: dc=old\nlabeledURI: ldap:///ou=a%20b,dc=old??one\n\
+         description: dc=old\nlabeledURI: LDAP:///ou=a%20b,dc=old??one\n\
          labeledURI: ldap:///??sub?(|(manager=cn=a%20b,dc=old)(title=dc=old))\n"
     );
     fails(&try_load(node, &ldif, &["--base", SUFFIX]), "OLD=NEW");
@@ -178,7 +178,7 @@ fn u32_a_load_changes_the_base_dn_and_a_dump_can_keep_lines_whole() {
     succeeds(&try_load(node, &ldif, &options), "2 unchanged");
     let dump = node.admin_ok(&["dump", "--no-wrap"]);
     has(&dump, &format!("uniqueMember: cn={long},{SUFFIX}#'1'B\nuniqueMember: cn=a,dc=bold\ndescription: dc=old\n"));
-    has(&dump, &format!("ldap:///ou=a%20b,{SUFFIX}??one\n"));
+    has(&dump, &format!("LDAP:///ou=a%20b,{SUFFIX}??one\n"));
     has(&dump, &format!("ldap:///??sub?(|(manager=cn=a%20b,{SUFFIX})(title=dc=old))\n"));
 }
 

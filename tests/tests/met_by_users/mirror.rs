@@ -72,6 +72,40 @@ fn u45_a_mirror_changes_only_what_differs_and_only_in_its_subtrees() {
 }
 
 #[test]
+fn outside_groups_follow_a_uid_that_changes_only_its_case() {
+    let top = account("top", SUFFIX, 1, 1);
+    let cluster = loaded(single(), &[TOP, &top, &account("Kim", &dn("top"), 2, 2), &posix_group("g", "Kim")].concat());
+    let node = &cluster.nodes[0];
+    succeeds(&mirror(node, &(top + &account("kim", &dn("top"), 2, 2)), &[]), "1 renamed");
+    assert_eq!(found(node, "(memberUid=kim)"), Some(1));
+}
+
+#[test]
+fn a_mirror_warns_where_it_may_mistake_a_person() {
+    let (top, below) = (account("top", SUFFIX, 1, 1), dn("top"));
+    let before = [top.as_str(), &account("a", &below, 2, 2), &account("b", &below, 3, 3)].concat();
+    let cluster = loaded(single(), &[TOP, &before].concat());
+    let plan = |ldif: &str| text(&mirror(&cluster.nodes[0], ldif, &["--dry-run"]));
+    let without_uuids = |ldif: &str| ldif.replace("entryUUID", "description");
+    let moved = [top.as_str(), &account("a", &below, 2, 2), &account("b", &format!("uid=a,{below}"), 3, 3)].concat();
+    for harmless in [&moved, &without_uuids(&before)] {
+        assert!(!plan(harmless).contains("warning"), "{harmless}");
+    }
+    has(&plan(&without_uuids(&moved)), "cannot move 1 account (first in line 25)");
+    has(&plan(&before.replace("-000000000003", "-000000000004")), "entryUUID changes in 1 entry (first in line 25)");
+}
+
+#[test]
+fn a_load_warns_that_it_allocates_no_number() {
+    let cluster = loaded(single(), TOP);
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "ids.ranges", "uidNumber=10000-19999"]);
+    let ldif = account("a", SUFFIX, 1, 1).replace("Number: 1", "Number: -1");
+    let said = text(&mirror(node, &ldif, &["--dry-run"]));
+    assert!(said.contains("allocates no uidNumber") && !said.contains("gidNumber"), "{said}");
+}
+
+#[test]
 fn u45_a_mirror_refuses_input_that_looks_incomplete() {
     let cluster = loaded(single(), &people(20));
     let node = &cluster.nodes[0];

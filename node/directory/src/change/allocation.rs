@@ -9,12 +9,13 @@ use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::index::posting;
 use crate::index::record::{Kind, record_key};
 use crate::settings::{ID_MAGIC, IdRange};
+use crate::state::view::ReadView;
 use crate::tree::records::Records;
 use crate::tree::tables::{self, META};
 use bindery_model::entry::Entry;
 use bindery_model::matching::MatchingRule;
 use bindery_model::modify::{ModOp, Modification};
-use bindery_model::schema::AttrId;
+use bindery_model::schema::{AttrId, Schema};
 use std::ops::RangeInclusive;
 
 /// Used numbers that one command skips, in a few milliseconds. The node then retries it.
@@ -27,6 +28,29 @@ const RUNS_MAX: usize = 64;
 /// run. They count only if it succeeds.
 #[derive(Default)]
 pub(super) struct Allocation(Vec<(usize, RangeInclusive<u64>)>);
+
+/// The value that asks for a free number, and the attributes in which it does.
+#[derive(Debug, Default)]
+pub struct IdMagic {
+    value: Vec<u8>,
+    attributes: Vec<AttrId>,
+}
+
+impl IdMagic {
+    /// Returns the attribute's name if a client that writes this value gets a free number.
+    pub fn asked_by<'s>(&self, description: &str, value: &[u8], schema: &'s Schema) -> Option<&'s str> {
+        let attribute = (value == self.value).then(|| schema.attribute(description))??;
+        self.attributes.contains(&attribute.id).then(|| attribute.name())
+    }
+}
+
+impl ReadView {
+    /// Returns what `ids.magic` and `ids.ranges` say about values.
+    pub fn id_magic(&self) -> IdMagic {
+        let attributes = self.config.id_ranges.iter().flat_map(|range| &range.attributes).copied().collect();
+        IdMagic { value: self.settings().effective(ID_MAGIC).into(), attributes }
+    }
+}
 
 fn only_number(values: &[Vec<u8>]) -> Option<u64> {
     let [value] = values else { return None };

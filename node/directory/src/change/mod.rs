@@ -17,7 +17,7 @@
 //! invariants in `DESIGN.md`.
 
 mod admission;
-mod allocation;
+pub(crate) mod allocation;
 pub(crate) mod apply;
 pub(crate) mod assertion;
 pub(crate) mod batch;
@@ -37,4 +37,5 @@ mod rewrite;
 mod transaction;
 pub(crate) mod unique;
 mod update;
+pub(crate) mod vacated;
 pub(crate) mod validate;

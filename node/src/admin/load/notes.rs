@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bindery_ctl::output::counted;
+use bindery_directory::mirror::Doubt;
 use bindery_directory::{ReadView, Walk};
 use bindery_proto::admin::LoadSummary;
 use parking_lot::Mutex;
@@ -21,6 +22,10 @@ pub enum Remark {
     EmptyValue(String),
     /// An `entryUUID` was dropped, because another entry has it.
     TakenUuid,
+    /// A value of this attribute would ask for a free number if a client wrote it.
+    IdMagic(String),
+    /// A mirror may mistake who a record is.
+    Pairing(Doubt),
 }
 
 /// Counts remarks, and remembers the first line of each.
@@ -51,6 +56,21 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
             "warning: dropped the entryUUID of {}, because another entry has it (first in line {line}); an entry that \
              was renamed after the export is loaded a second time, under its old DN",
             counted(count, "entry", "entries")
+        ),
+        Remark::IdMagic(name) => format!(
+            "warning: a load allocates no {name}, and stores ids.magic as it is in {} (first in line {line}); use \
+             ldapadd or ldapmodify to get a number",
+            counted(count, "entry", "entries")
+        ),
+        Remark::Pairing(Doubt::OtherUuid) => format!(
+            "warning: the entryUUID changes in {} (first in line {line}); a new person under an old DN inherits \
+             its groups outside the input, so delete the old entry first",
+            counted(count, "entry", "entries")
+        ),
+        Remark::Pairing(Doubt::UnpairedMove) => format!(
+            "warning: without an entryUUID, a mirror cannot move {} (first in line {line}); the entry under the new DN \
+             has neither the lock nor the groups outside the input, so move it with ldapmodrdn first",
+            counted(count, "account", "accounts")
         ),
         Remark::UnusablePassword(scheme) if scheme == "SASL" => format!(
             "warning: {} with {{SASL}} will not work (first in line {line}) unless ldap.pass_through names a server on every node",

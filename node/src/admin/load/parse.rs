@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bindery_directory::IdMagic;
 use bindery_directory::command::{Add, AttributeValues};
 use bindery_model::entry::AttributeDescription;
 use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, Record};
@@ -25,6 +26,7 @@ pub struct Interpreter<'a> {
     schema: Arc<Schema>,
     rebase: Option<&'a Rebase>,
     counters: &'a Counters,
+    id_magic: IdMagic,
     /// The number of cleartext passwords seen so far.
     clear_seen: AtomicU64,
 }
@@ -33,10 +35,11 @@ impl<'a> Interpreter<'a> {
     pub fn new(
         options: Options,
         schema: Arc<Schema>,
+        id_magic: IdMagic,
         rebase: Option<&'a Rebase>,
         counters: &'a Counters,
     ) -> Interpreter<'a> {
-        Interpreter { options, schema, rebase, counters, clear_seen: AtomicU64::new(0) }
+        Interpreter { options, schema, rebase, counters, id_magic, clear_seen: AtomicU64::new(0) }
     }
 
     /// Converts a record to an entry, and locates its cleartext passwords.
@@ -109,6 +112,9 @@ impl<'a> Interpreter<'a> {
             if let Some(why) = self.invisible_fault(line) {
                 let what = format!("the value of {} {why}", line.description);
                 return Err(Fault::Entry(Problem { line: line.line, dn: dn.into_owned(), what }));
+            }
+            if let Some(name) = self.id_magic.asked_by(line.description, &line.value, &self.schema) {
+                self.counters.remarks.add(Remark::IdMagic(name.to_owned()), line.line);
             }
             if !names(line.description, USER_PASSWORD) {
                 continue;

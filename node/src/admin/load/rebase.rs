@@ -101,8 +101,9 @@ impl Rebase {
             };
             moved.map_or_else(|| part.to_vec(), |moved| utf8_percent_encode(&moved, ESCAPED).to_string().into_bytes())
         };
-        let parts = value.strip_prefix(LOCAL_URL)?.split(|byte| *byte == b'?');
-        Some([LOCAL_URL, &parts.enumerate().map(move_part).collect::<Vec<_>>().join(&b'?')].concat())
+        let (start, rest) = value.split_at_checked(LOCAL_URL.len())?;
+        let parts = start.eq_ignore_ascii_case(LOCAL_URL).then_some(rest)?.split(|byte| *byte == b'?');
+        Some([start, &parts.enumerate().map(move_part).collect::<Vec<_>>().join(&b'?')].concat())
     }
 
     /// Returns `None` unless the filter names an entry at or below the old base.

@@ -10,7 +10,7 @@ use super::rename::Renamer;
 use super::replay::{Item, Replay, sorter};
 use super::survey::{Mirror, each_below};
 use super::target::{MirrorError, Refusal, Target, attempt};
-use super::wanted::{Wanted, find_dn, stand_in};
+use super::wanted::{Wanted, find_dn, other_spelling, stand_in};
 use crate::change::validate::has_value;
 use crate::command::{
     Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ExistingMode, Modify, ModifyDn, Operation,
@@ -98,7 +98,7 @@ fn put_uncontested(input: &mut Replay, block: &mut Block<'_>) -> Result<(), Mirr
         if let Some(id) = wanted.occupant {
             let old = stored::load_whole(view.store(), id)?;
             // Replacing an entry keeps the spelling of its name.
-            if let Some(new_rdn) = wanted.other_spelling(&old) {
+            if let Some(new_rdn) = other_spelling(&wanted.name.dn, &old) {
                 let request = ModifyDn { dn: add.dn.clone(), new_rdn, delete_old_rdn: false, new_superior: None };
                 let renamed = block.target.write(Operation::ModifyDn(request))?;
                 renamed.map_err(|Refusal { error, .. }| MirrorError::Refused { dn: add.dn.clone(), error })?;

@@ -14,4 +14,4 @@ mod target;
 mod wanted;
 
 pub use survey::Mirror;
-pub use target::{Difference, MirrorError, Refusal, Tally, Target};
+pub use target::{Difference, Doubt, MirrorError, Refusal, Tally, Target};

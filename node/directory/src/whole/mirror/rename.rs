@@ -6,12 +6,8 @@
 
 use super::replay::{Item, Replay};
 use super::target::{MirrorError, Target, attempt};
-use super::wanted::{find_dn, stand_in, uid_in};
+use super::wanted::{find_dn, holders, other_spelling, stand_in, uid_in};
 use crate::command::{Add, AddBlock, ExistingMode, ModifyDn, Operation};
-use crate::error::DirectoryError;
-use crate::index::record::{Kind, record_key};
-use crate::index::{IndexTypes, posting};
-use crate::state::view::ReadView;
 use crate::tree::name::Name;
 use crate::tree::{dit, stored, tables};
 use crate::whole::bulk::{Ordinals, damaged};
@@ -51,13 +47,25 @@ impl Renamer<'_> {
 
     /// Returns whether the entry `id` now has the name `dn`.
     fn place(&mut self, id: u64, dn: &str) -> Result<bool, MirrorError> {
-        if find_dn(&self.target.view()?, dn)? == Some(id) || self.try_move(id, dn)? {
+        if self.try_respell(id, dn)? || self.try_move(id, dn)? {
             self.keeping_uid.insert(id);
             return Ok(true);
         }
         // Otherwise a new record of its old name would replace the entry, and get its UUID.
         self.step_aside(id)?;
         Ok(false)
+    }
+
+    /// Returns whether the entry `id` has the name `dn` already, and gives it that spelling.
+    /// `memberUid` tells `Kim` from `kim`, and follows only if the old value is dropped.
+    fn try_respell(&self, id: u64, dn: &str) -> Result<bool, MirrorError> {
+        let view = self.target.view()?;
+        let name = Name::parse(dn, view.schema())?;
+        let is_placed = view.id_of(&name.norm)? == Some(id);
+        if is_placed && let Some(rdn) = other_spelling(&name.dn, &stored::load(view.store(), id)?) {
+            self.rename(id, &rdn, None, true)?;
+        }
+        Ok(is_placed)
     }
 
     fn try_move(&self, id: u64, dn: &str) -> Result<bool, MirrorError> {
@@ -136,16 +144,4 @@ impl Renamer<'_> {
         let request = ModifyDn { dn, new_rdn: rdn.to_owned(), delete_old_rdn, new_superior: parent.map(Dn::to_string) };
         attempt(Operation::ModifyDn(request), self.target)
     }
-}
-
-/// Returns the entries that have the `uid` in the RDN of `name`, if an index can tell.
-fn holders(view: &ReadView, name: &Dn) -> Result<Vec<u64>, DirectoryError> {
-    let schema = view.schema();
-    let list = || {
-        let uid = schema.attribute("uid")?;
-        let key = uid.equality?.normalize(uid_in(name, schema)?.value(), schema).ok()?;
-        Some((view.indexes().ready(uid.id, IndexTypes::EQUALITY)?, record_key(Kind::Equality, &key)))
-    };
-    let Some((tree, key)) = list() else { return Ok(Vec::new()) };
-    Ok(posting::read(view.store(), tree, &key, 0)?.iter_from(0).collect())
 }

@@ -4,8 +4,8 @@
 //! paired by UUID, which finds the renames, and then by name alone.
 
 use super::replay::{Item, Replay, sorter};
-use super::target::{Difference, MirrorError, Tally, Target};
-use super::wanted::{Wanted, find_dn, uid_in, uuid};
+use super::target::{Difference, Doubt, MirrorError, Tally, Target};
+use super::wanted::{Wanted, find_dn, holders, other_spelling, uid_in, uuid};
 use crate::change::{new_entry, unique};
 use crate::error::{OpError, OpErrorKind};
 use crate::search::walk::Walk;
@@ -156,7 +156,7 @@ impl Mirror {
             } else {
                 let waiting = match wanted.occupant {
                     Some(id) => Item { id: Some(id), ..item.clone() },
-                    None => Item::named(dn, None),
+                    None => Item { line, ..Item::named(dn, None) },
                 };
                 unpaired.push(&[&given.unwrap_or_default()[..], &[GIVEN]].concat(), &waiting.encode_to_vec())?;
             }
@@ -175,7 +175,7 @@ impl Mirror {
     ) -> Result<(), MirrorError> {
         self.staying.insert(id);
         self.keeping_uid.insert(id);
-        if wanted.other_spelling(old).is_some() {
+        if other_spelling(&wanted.name.dn, old).is_some() {
             let from = dit::dn_text(view.store(), id)?.unwrap_or_default();
             self.count(Difference::Rename { from: &from, to: dn }, target);
         } else if wanted.equals(&old.entry, view.schema()) {
@@ -207,19 +207,43 @@ impl Mirror {
                 rest.push(key, &item)?;
             }
         }
-        rest.retain(|_, item| {
-            let view = target.view()?;
+        self.pair_rest(&mut rest, target)
+    }
+
+    /// Pairs the remaining records by name alone, and counts the others as new.
+    fn pair_rest(&mut self, rest: &mut Replay, target: &dyn Target) -> Result<(), MirrorError> {
+        rest.retain(|key, item| {
+            let (view, has_uuid) = (target.view()?, key != [GIVEN]);
             let wanted = item.id.map(|_| Wanted::new(&view, &item.add)).transpose()?;
-            let is_free = |id: &u64| self.covered.contains(*id) && !self.staying.contains(*id);
+            let is_free = |id: &u64| self.is_leaving(*id);
             match wanted.as_ref().and_then(|wanted| Some((wanted, wanted.occupant.filter(is_free)?))) {
                 Some((wanted, id)) => {
+                    if has_uuid {
+                        target.doubt(Doubt::OtherUuid, item.line);
+                    }
                     self.pairs.push(&wanted.name.norm.key(), &id.to_be_bytes())?;
                     self.compare(&view, (wanted, &item.add.dn), (id, &stored::load_whole(view.store(), id)?), target)?;
+                    Ok(false)
                 }
-                None => self.count(Difference::Add(&item.add.dn), target),
+                None => {
+                    self.count(Difference::Add(&item.add.dn), target);
+                    Ok(!has_uuid)
+                }
+            }
+        })?;
+        // Only now is it known which entries leave.
+        rest.retain(|_, item| {
+            let view = target.view()?;
+            let namesakes = holders(&view, &Name::parse(&item.add.dn, view.schema())?.dn)?;
+            if namesakes.into_iter().any(|id| self.is_leaving(id)) {
+                target.doubt(Doubt::UnpairedMove, item.line);
             }
             Ok(false)
         })
+    }
+
+    fn is_leaving(&self, id: u64) -> bool {
+        self.covered.contains(id) && !self.staying.contains(id)
     }
 }
 

@@ -18,6 +18,8 @@ pub trait Target {
     fn reject(&self, problem: Problem) -> Result<(), MirrorError>;
     /// Reports a difference that the survey has found.
     fn announce(&self, difference: Difference<'_>);
+    /// Reports a record whose pairing may not be what the user means.
+    fn doubt(&self, doubt: Doubt, line: u64);
     /// Reports that one more entry of the input has been dealt with.
     fn advance(&self);
 }
@@ -41,6 +43,15 @@ pub enum Difference<'a> {
     Replace(&'a str),
     Rename { from: &'a str, to: &'a str },
     Delete(&'a str),
+}
+
+/// Why a record may get the groups and the lock of the wrong person, or lose its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    /// It replaces the entry of its name, which has another UUID.
+    OtherUuid,
+    /// It has no UUID and is added, while an entry with its `uid` is deleted.
+    UnpairedMove,
 }
 
 /// The numbers of entries that a survey has found.

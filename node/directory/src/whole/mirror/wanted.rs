@@ -6,6 +6,8 @@ use crate::change::operational::Operational;
 use crate::change::password::ACCOUNT_ATTRIBUTES;
 use crate::command::Add;
 use crate::error::DirectoryError;
+use crate::index::record::{Kind, record_key};
+use crate::index::{IndexTypes, posting};
 use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
 use crate::tree::name::Name;
@@ -71,11 +73,6 @@ impl Wanted {
         LOCK.into_iter().filter(is_lifted).collect()
     }
 
-    /// Returns this entry's RDN if `old` spells it differently. A suffix cannot be renamed.
-    pub(super) fn other_spelling(&self, old: &Loaded) -> Option<String> {
-        self.name.dn.rdn().map(ToString::to_string).filter(|rdn| old.parent != ROOT_ID && *rdn != old.rdn)
-    }
-
     /// Returns the other entries that hold one of this entry's unique values, with the attribute.
     pub(super) fn rivals(&self, view: &ReadView) -> Result<BTreeSet<(u64, AttrId)>, MirrorError> {
         let mut holders = Vec::new();
@@ -108,6 +105,23 @@ pub(super) fn stand_in(id: u64) -> String {
 /// Returns the `uid` in the RDN of `name`.
 pub(super) fn uid_in<'a>(name: &'a Dn, schema: &Schema) -> Option<&'a Ava> {
     name.rdn()?.avas().iter().find(|ava| schema.attribute(ava.attribute()).is_some_and(|own| own.name() == "uid"))
+}
+
+/// Returns the entries that have the `uid` in the RDN of `name`, if an index can tell.
+pub(super) fn holders(view: &ReadView, name: &Dn) -> Result<Vec<u64>, DirectoryError> {
+    let schema = view.schema();
+    let list = || {
+        let uid = schema.attribute("uid")?;
+        let key = uid.equality?.normalize(uid_in(name, schema)?.value(), schema).ok()?;
+        Some((view.indexes().ready(uid.id, IndexTypes::EQUALITY)?, record_key(Kind::Equality, &key)))
+    };
+    let Some((tree, key)) = list() else { return Ok(Vec::new()) };
+    Ok(posting::read(view.store(), tree, &key, 0)?.iter_from(0).collect())
+}
+
+/// Returns the RDN of `name` if `old` spells it differently. A suffix cannot be renamed.
+pub(super) fn other_spelling(name: &Dn, old: &Loaded) -> Option<String> {
+    name.rdn().map(ToString::to_string).filter(|rdn| old.parent != ROOT_ID && *rdn != old.rdn)
 }
 
 pub(super) fn uuid(entry: &Entry, schema: &Schema) -> Option<Vec<u8>> {

@@ -47,7 +47,8 @@ pub fn run(
         let directory = directory.clone();
         incoming.keep_others(job.options.existing, move || directory.view());
     }
-    let interpreter = Interpreter::new(job.options, directory.view().schema().clone(), job.rebase.as_ref(), counters);
+    let (schema, id_magic) = (directory.view().schema().clone(), directory.view().id_magic());
+    let interpreter = Interpreter::new(job.options, schema, id_magic, job.rebase.as_ref(), counters);
     let mut gatherer = Gatherer { job, runtime, interpreter, incoming, ordinal: 0 };
     gatherer.read(input)?;
     let overwrites = job.options.existing == ExistingMode::Replace && gatherer.ordinal > 0;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bindery_directory::bulk::{Problem, SortSpace};
 use bindery_directory::command::{Command, Operation, Reply};
-use bindery_directory::mirror::{Difference, Mirror, MirrorError, Refusal, Tally, Target};
+use bindery_directory::mirror::{Difference, Doubt, Mirror, MirrorError, Refusal, Tally, Target};
 use bindery_directory::{Identity, OpErrorKind, Placed, ReadLevel, ReadView, yield_cpu};
 use bindery_proto::admin::{LoadPhase, LoadReply, load_reply};
 use tokio::runtime::Handle;
@@ -16,6 +16,7 @@ use tonic::Status;
 use super::apply::BLOCK_TIMEOUT;
 use super::length::Length;
 use crate::admin::load::job::Job;
+use crate::admin::load::notes::Remark;
 use crate::admin::load::progress::{Counters, End};
 
 /// By default, a mirror deletes at most this share of the entries. An export that was cut off
@@ -151,6 +152,10 @@ impl Target for Node<'_> {
         };
         // `view` detects a disconnected client.
         let _ = self.job.replies.blocking_send(Ok(LoadReply { message: Some(load_reply::Message::Change(change)) }));
+    }
+
+    fn doubt(&self, doubt: Doubt, line: u64) {
+        self.job.counters.remarks.add(Remark::Pairing(doubt), line);
     }
 
     fn advance(&self) {

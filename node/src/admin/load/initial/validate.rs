@@ -75,8 +75,13 @@ pub fn run(
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = cores.min(THREADS_MAX).min(work.check_bytes / THREAD_BYTES_MIN).max(1);
     let view = work.job.shared.parts.directory.view();
-    let interpreter =
-        Interpreter::new(work.job.options, view.schema().clone(), work.job.rebase.as_ref(), &work.job.counters);
+    let interpreter = Interpreter::new(
+        work.job.options,
+        view.schema().clone(),
+        view.id_magic(),
+        work.job.rebase.as_ref(),
+        &work.job.counters,
+    );
     let waiting = (work.order_bytes / threads / (2 * BATCH_BYTES)).min(BATCH_QUEUE_MAX);
     let (turns, order) = channel();
     let (mut workers, mut outputs) = (Vec::with_capacity(threads), Vec::with_capacity(threads));

@@ -1,0 +1,68 @@
+//! Recognises a client that updates references itself after its own rename or deletion.
+//!
+//! Such a client was written for a server that leaves them alone. Here it finds the work done, and
+//! a refusal would make it give up the rest of its edit.
+
+use super::op::modify::ModifyRequest;
+use super::op::modify_dn::ModifyDnRequest;
+use crate::command::{ChangeKind, PROTOCOL_LEVEL};
+use crate::groups::Link;
+use crate::state::view::ReadView;
+use bindery_model::dn::{Dn, NormDn, Rdn};
+use bindery_model::schema::Schema;
+
+/// A name that a client has renamed or deleted.
+#[derive(Debug)]
+pub struct Vacated {
+    old: String,
+    new: Option<Dn>,
+}
+
+impl Vacated {
+    /// Describes the deletion of `dn`.
+    pub fn deleted(dn: &str) -> Vacated {
+        Vacated { old: dn.to_owned(), new: None }
+    }
+
+    /// Describes a rename.
+    pub fn renamed(request: &ModifyDnRequest) -> Vacated {
+        let new = || {
+            let parent = match &request.new_superior {
+                Some(dn) => Dn::parse(dn).ok()?,
+                None => Dn::parse(&request.dn).ok()?.parent()?,
+            };
+            parent.child(Rdn::parse(&request.new_rdn).ok()?).ok()
+        };
+        Vacated { old: request.dn.clone(), new: new() }
+    }
+
+    /// Returns whether `request` only deletes references to the old name, or adds some to the new.
+    pub fn is_repeated_by(&self, view: &ReadView, request: &ModifyRequest) -> bool {
+        let schema = view.schema();
+        view.feature_level() >= PROTOCOL_LEVEL
+            && !request.changes.is_empty()
+            && request.changes.iter().all(|(kind, attribute, values)| {
+                let id = schema.attribute_id(attribute.as_bytes());
+                let reference = view.config.references.iter().find(|own| Some(own.attribute) == id);
+                let (Some(reference), [value]) = (reference, &values[..]) else { return false };
+                let name = match kind {
+                    ChangeKind::Delete => Dn::parse(&self.old).ok(),
+                    ChangeKind::Add => self.new.clone(),
+                    ChangeKind::Replace | ChangeKind::Increment => None,
+                };
+                name.is_some_and(|name| refers_to(value, reference.link, &name, schema))
+            })
+    }
+}
+
+fn refers_to(value: &[u8], link: Link, name: &Dn, schema: &Schema) -> bool {
+    match link {
+        Link::Uid => name.rdn().iter().flat_map(|rdn| rdn.avas()).any(|ava| {
+            ava.value() == value && schema.attribute(ava.attribute()).is_some_and(|own| own.name() == "uid")
+        }),
+        _ => {
+            let given = str::from_utf8(value).ok().and_then(|text| NormDn::parse(text, schema));
+            given.is_some() && given == name.normalize(schema).ok()
+        }
+    }
+}
