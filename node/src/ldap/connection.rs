@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bindery_directory::{BindBuffers, Identity, LOCKS_LEVEL, Mechanism, Peer, PlanMemo, ReadLevel, ReadView};
+use bindery_directory::{BindBuffers, Identity, LOCKS_LEVEL, Mechanism, Peer, PlanMemo, ReadLevel, ReadView, Vacated};
 use bindery_model::schema::Schema;
 
 use super::controls::RequestControls;
@@ -39,6 +39,8 @@ pub struct Connection {
     pub(super) mechanism: Option<Mechanism>,
     pub(super) scram: Option<Box<ScramLogin>>,
     pub(super) transaction: Option<Box<Transaction>>,
+    /// The name that the client has renamed or deleted last.
+    pub(super) vacated: Option<Box<Vacated>>,
     /// The message ids of the searches that a Cancel has ended, until that is answered too.
     pub(super) canceled: Vec<i32>,
     /// The end user's session, if the current request describes one.
@@ -93,6 +95,7 @@ impl Connection {
             mechanism: None,
             scram: None,
             transaction: None,
+            vacated: None,
             canceled: Vec::new(),
             session: String::new(),
             long_search: None,

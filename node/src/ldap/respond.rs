@@ -327,6 +327,11 @@ impl Answer {
         Answer::new(ResultCode::TIME_LIMIT_EXCEEDED, "")
     }
 
+    /// The other server does not have the entry, so a referral would not help (RFC 3296 5.6.2).
+    pub fn move_to_other_server() -> Answer {
+        Answer::new(ResultCode::AFFECTS_MULTIPLE_DSAS, "the new parent is a referral to another server")
+    }
+
     /// Refers the client to another server (RFC 4511 4.1.10).
     pub fn referral(uris: Vec<Vec<u8>>) -> Answer {
         Answer { referrals: uris, ..Answer::new(ResultCode::REFERRAL, "") }

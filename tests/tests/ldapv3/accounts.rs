@@ -7,6 +7,7 @@ use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::process::{ClusterOptions, Node, SUFFIX};
 use bindery_tests::support::{HASH, TOP, dn, fails, file, loaded, login, people, person, set_policy, single, with_tls};
 use bindery_wire::oid::control;
+use bindery_wire::request::ChangeOperation::Add;
 
 use crate::logins::change_password;
 use crate::support::{PATIENCE, admin, replace, set, set_rules, values};
@@ -56,6 +57,17 @@ fn scram_does_not_lock_an_account_that_cannot_use_it_yet() {
     login.args(["-Q", "-N", "-H", &node.url(), "-Y", "SCRAM-SHA-256", "-U", "u0", "-w", "secret"]);
     (0..3).for_each(|_| fails(&login.output().unwrap(), "(49)"));
     assert_eq!(bind(node, "u0", "secret"), 0);
+}
+
+#[test]
+fn adding_a_password_again_keeps_one_hash_of_it() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    for password in ["secret", "second", "secret", "second"] {
+        admin(node).modify(&dn("u0"), &[(Add, "userPassword", &[password])]).unwrap().ok();
+    }
+    assert_eq!(values(&mut admin(node), &dn("u0"), "userPassword").len(), 2);
+    assert_eq!([bind(node, "u0", "secret"), bind(node, "u0", "second")], [0, 0]);
 }
 
 #[test]

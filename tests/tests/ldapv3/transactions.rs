@@ -10,11 +10,12 @@ use bindery_tests::client::{Asked, Client, Outcome, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{SUFFIX, stop_equal};
-use bindery_tests::support::{dn, eventually, found, loaded, people, single};
-use bindery_wire::extended::{TransactionEnd, decode_transaction_end_response};
+use bindery_tests::support::{dn, eventually, found, loaded, login, people, single};
+use bindery_wire::extended::{PasswordModifyRequest, TransactionEnd, decode_transaction_end_response};
 use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ChangeOperation::{Add, Increment};
 
+use crate::logins::change_password;
 use crate::support::{PATIENCE, Site, admin, as_user, replace, set, set_rules, values};
 
 /// Sends the updates of `work` in a transaction, and returns the result of its end.
@@ -64,6 +65,19 @@ pub fn all_or_nothing(site: &mut Site<'_>) {
     // The second part of a CSN is the index of the log entry.
     let [first, second] = ["ann", "robert"].map(|cn| site.values(cn, "entryCSN").remove(0));
     assert_eq!(first.split('#').nth(1).unwrap(), second.split('#').nth(1).unwrap());
+}
+
+#[test]
+fn an_old_password_does_not_undo_a_reset_that_came_after_its_check() {
+    let cluster = loaded(single(), &people(1));
+    let (node, mut value) = (&cluster.nodes[0], Vec::new());
+    PasswordModifyRequest { user: None, old_password: Some(b"secret"), new_password: Some(b"mine") }.write(&mut value);
+    let change = |client: &mut Client| {
+        client.extended(extended::PASSWORD_MODIFY, Some(&value))?.ok();
+        change_password(&mut admin(node), &dn("u0"), "reset").map(drop)
+    };
+    transaction(&mut login(node, "u0"), true, change).unwrap().is(16);
+    Client::bound(node.ldap, &dn("u0"), "reset").unwrap();
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Proofs for the controls of updates.
 
 use bindery_model::filter::Filter;
-use bindery_tests::client::{Asked, Entry, Outcome, search, wire_filter};
+use bindery_tests::client::{Asked, Client, Entry, Outcome, search, wire_filter};
 use bindery_tests::process::SUFFIX;
 use bindery_tests::support::{dn, eventually, found, has, load, loaded, login, people, single};
 use bindery_wire::Limits;
@@ -141,9 +141,38 @@ fn a_user_deletes_a_large_tree_only_with_the_right_to_delete_its_entries() {
     let delete = || login(node, "u0").with(&[Asked::flag(control::TREE_DELETE)], |client| client.delete(&tree));
     set_rules(node, &format!("access to dn.base=cn=d77,{tree} by users read\naccess to * by users write by * auth"));
     delete().is(50);
-    assert_eq!(values(&mut admin(node), &format!("cn=d77,{tree}"), "cn"), ["d77"]);
+    assert_eq!(found(node, "(objectClass=device)"), Some(5000));
     set_rules(node, "access to * by users write by * auth");
     delete().ok();
     assert_eq!(found(node, "(objectClass=device)"), Some(0));
     admin(node).search(&search(&tree, "(&)")).unwrap().outcome.is(32);
+}
+
+#[test]
+fn a_client_may_update_the_references_to_a_name_that_it_has_just_changed() {
+    let group = format!(
+        "dn: cn=g,{SUFFIX}\nobjectClass: groupOfNames\nobjectClass: extensibleObject\nmemberUid: u0\nmemberUid: u1\n\
+         member: {}\nmember: {}\n",
+        dn("u0"),
+        dn("u1")
+    );
+    let cluster = loaded(single(), &(people(2) + &group));
+    let (node, group) = (&cluster.nodes[0], format!("cn=g,{SUFFIX}"));
+    let code = |client: &mut Client, kind, attribute, value: &str| {
+        client.modify(&group, &[(kind, attribute, &[value])]).unwrap().code
+    };
+    let mut client = admin(node);
+    client.modify_dn(&dn("u0"), "uid=new", true, None).unwrap().ok();
+    for (attribute, [old, new, other]) in
+        [("memberUid", ["u0", "new", "u1"].map(str::to_owned)), ("member", ["u0", "new", "u1"].map(dn))]
+    {
+        for (kind, value, elsewhere) in [(Add, &new, 20), (Delete, &old, 16)] {
+            assert_eq!(code(&mut client, kind, attribute, value), 0);
+            assert_eq!(code(&mut admin(node), kind, attribute, value), elsewhere);
+        }
+        assert_eq!(code(&mut client, Add, attribute, &other), 20);
+    }
+    client.delete(&dn("new")).unwrap().ok();
+    assert_eq!(code(&mut client, Delete, "memberUid", "new"), 0);
+    assert_eq!(values(&mut client, &group, "memberUid"), ["u1"]);
 }

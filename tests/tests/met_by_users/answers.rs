@@ -92,6 +92,14 @@ fn u09_a_referral_states_the_scope_of_the_search() {
 }
 
 #[test]
+fn a_password_below_a_referral_is_referred_but_a_move_there_is_refused() {
+    let cluster = loaded(single(), &(people(1) + REFERRAL));
+    let node = &cluster.nodes[0];
+    fails(&tool(node, "ldappasswd", &["-s", "x", &format!("cn=x,{AWAY}")]), "ldap://inner.example/cn=x,dc=far");
+    admin(node).modify_dn(&dn("u0"), "uid=u0", true, Some(AWAY)).unwrap().is(71);
+}
+
+#[test]
 fn u44_members_are_spelled_like_their_entries() {
     let members = format!("member: cn=Smith\\2C John,{SUFFIX}\nmember: UID=u0, DC=example, DC=com\n");
     let others: String = (0..300).map(|n| format!("member: cn=m{n},{SUFFIX}\n")).collect();

@@ -4,12 +4,14 @@
 //! is refused here. For the same reason, clients can always delete such values.
 
 use crate::access::check_delegations;
-use crate::access::{Identity, Rights};
+use crate::access::{Identity, Rights, no_access};
 use crate::error::{OpError, OpErrorKind};
+use crate::search::walk::Walk;
 use crate::settings::ATTRIBUTE_OPTIONS;
 use crate::state::view::ReadView;
 use crate::tree::description::attribute_type;
 use crate::tree::dit::{self, Resolved};
+use crate::tree::name::Name;
 use bindery_model::dn::NormDn;
 use bindery_model::entry::AttributeDescription;
 
@@ -63,6 +65,30 @@ pub(crate) fn check_parent(
     {
         let why = "the parent is an alias, which cannot have children: use the DN of the entry that it names";
         return Err(OpError::new(OpErrorKind::AliasProblem, why));
+    }
+    Ok(())
+}
+
+/// Refuses to delete the subtree `dn` if the client may not delete one of the entries below it.
+/// Apply would find that entry only after it has deleted others. Reads the whole subtree.
+///
+/// # Errors
+/// Fails with `InsufficientAccess`, or if the store does.
+pub fn check_subtree(view: &ReadView, identity: &Identity, dn: &str) -> Result<(), OpError> {
+    let asker = view.asker(identity);
+    // Apply refuses these at once, and decides what the client may learn.
+    let Some(top) = view.id_of(&Name::parse(dn, view.schema())?.norm)? else { return Ok(()) };
+    let on_top = asker.on_id(top)?;
+    if !on_top.discloses_entry() || !on_top.entry.has(Rights::DELETE) {
+        return Ok(());
+    }
+    let (mut walk, mut id) = (Walk::new(view.clone(), dn)?, top);
+    while walk.step(&mut |_, entry| id = entry.id)? {
+        let rights = asker.on_id(id)?;
+        let may_empty = rights.children.has(Rights::DELETE) || dit::children(&view.store, id)? == 0;
+        if !may_empty || !rights.entry.has(Rights::DELETE) {
+            return Err(no_access("delete an entry below this one"));
+        }
     }
     Ok(())
 }

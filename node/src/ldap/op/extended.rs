@@ -13,6 +13,7 @@ use bindery_wire::oid::{control, extended as oid};
 use bindery_wire::request::ExtendedRequest;
 
 use super::login::{self, Proof};
+use super::request::require_here;
 use super::{password, proxied, transaction, write};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
@@ -87,9 +88,27 @@ async fn password_modify(
     connection.link.check_password(connection.server.insecure)?;
     let request =
         PasswordModifyRequest::decode(value).map_err(|error| Answer::protocol(format!("password modify: {error}")))?;
+    // A login may merely have rehashed the old password, so one lost race deserves another try.
+    for _ in 0..2 {
+        let answer = change_password(connection, id, &request, controls).await?;
+        if answer.code() != ResultCode::NO_SUCH_ATTRIBUTE {
+            return Ok(answer);
+        }
+    }
+    Err(Answer::busy("the password keeps changing; try again"))
+}
+
+/// Answers `noSuchAttribute` if the stored password has changed since the old one was verified.
+async fn change_password(
+    connection: &mut Connection,
+    id: i32,
+    request: &PasswordModifyRequest<'_>,
+    controls: &RequestControls,
+) -> Result<Answer, Answer> {
     connection.catch_up().await?;
     let view = connection.view(controls).await?;
     let target = target(connection, &view, request.user)?;
+    require_here(connection, target.to_string().as_bytes(), controls)?;
     let (name, added) = match password::earlier(connection, &view, &target.to_string(), controls) {
         Earlier::Stored(name) => (name, None),
         Earlier::Added(add) => (add.dn.clone(), Some(add)),
@@ -98,6 +117,7 @@ async fn password_modify(
     if added.is_none() {
         password::require_access(connection, &view, &name, account.as_ref())?;
     }
+    let mut verified = Vec::new();
     if let Some(old) = request.old_password {
         password::check_length(old)?;
         let verdict = login::try_password(
@@ -111,6 +131,7 @@ async fn password_modify(
         if !verdict.admitted {
             return Err(Answer::wrong_old_password());
         }
+        verified = view.password_hashes_at(&name)?;
     }
     let (clear, generated) = match request.new_password {
         Some([]) => return Err(Answer::unwilling("the new password is empty")),
@@ -126,7 +147,7 @@ async fn password_modify(
     let is_admin = account.as_ref().is_some_and(|account| account.identity == Identity::Admin);
     if !is_admin {
         let placeholder = b"{SSHA}placeholder".to_vec();
-        modify::prepare(&view, &connection.identity, set_password(&target, placeholder))?;
+        modify::prepare(&view, &connection.identity, set_password(&target, Vec::new(), placeholder))?;
     }
     let new = Scheme::ClearText.hash(&clear, [0; 16]);
     if let Some(add) = added {
@@ -142,7 +163,7 @@ async fn password_modify(
             &connection.identity,
             Operation::SetAdmin(SetAdmin { dn: None, password: Some(hashed) }),
         )?,
-        false => modify::prepare(&view, &connection.identity, set_password(&target, hashed))?,
+        false => modify::prepare(&view, &connection.identity, set_password(&target, verified, hashed))?,
     };
     let answer = write::submit(connection, id, command, controls).await;
     let Some(generated) = generated.filter(|_| answer.code() == ResultCode::SUCCESS) else { return Ok(answer) };
@@ -163,11 +184,13 @@ fn generate(connection: &Connection, policy: PasswordPolicy) -> String {
     made
 }
 
-fn set_password(target: &Dn, value: Vec<u8>) -> modify::ModifyRequest {
-    modify::ModifyRequest {
-        dn: target.to_string(),
-        changes: vec![(ChangeKind::Replace, "userPassword".to_owned(), vec![value])],
-    }
+/// Deletes the `verified` values first, so that apply refuses the change if they are gone. An old
+/// password could otherwise undo a reset that came in between.
+fn set_password(target: &Dn, verified: Vec<Vec<u8>>, new: Vec<u8>) -> modify::ModifyRequest {
+    let steps = [(ChangeKind::Delete, verified), (ChangeKind::Replace, vec![new])];
+    let steps = steps.into_iter().filter(|(_, values)| !values.is_empty());
+    let changes = steps.map(|(kind, values)| (kind, "userPassword".to_owned(), values)).collect();
+    modify::ModifyRequest { dn: target.to_string(), changes }
 }
 
 /// Returns the DN whose password is to be changed. `userIdentity` is a plain DN or an authzId of

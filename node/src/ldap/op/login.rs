@@ -159,7 +159,7 @@ pub(super) async fn try_password(
                 if stored.iter().any(|value| password::remote_name(value).is_none()) && throttles() {
                     Box::pin(server.passwords.throttle().pace(tried, name, from, false)).await?;
                 }
-                return Err(Answer::unavailable("the server that verifies this password does not answer"));
+                return Err(Answer::unavailable("the server that verifies this password gave no usable answer"));
             };
             is_right
         }

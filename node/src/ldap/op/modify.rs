@@ -1,6 +1,7 @@
 //! Modify (RFC 4511 4.6, RFC 4525).
 
-use bindery_directory::command::{ChangeKind, Command};
+use bindery_directory::PROTOCOL_LEVEL;
+use bindery_directory::command::{ChangeKind, Command, WriteControls};
 use bindery_directory::op::modify;
 use bindery_wire::request::{ChangeOperation, ModifyRequest};
 
@@ -43,6 +44,9 @@ pub async fn modify(
         modify::prepare_with(view, &connection.identity, request.clone(), controls.leniency())?;
         password::judge_modify(connection, view, &mut request, controls).await?;
         let is_admin = admin_entry::is_named(view, &request.dn);
+        if !is_admin && controls.rare().transaction.is_none() {
+            password::drop_repeated(connection, view, &mut request).await?;
+        }
         for (_, description, values) in request.changes.iter_mut().filter(|(kind, ..)| *kind != ChangeKind::Delete) {
             if is_admin && password::is_password(view, description) {
                 admin_entry::check_new(values)?;
@@ -53,5 +57,11 @@ pub async fn modify(
             return admin_entry::prepare_modify(view, &connection.identity, request, controls);
         }
     }
-    Ok(modify::prepare_with(view, &connection.identity, request, controls.leniency())?)
+    let is_repeated = connection.vacated.as_ref().is_some_and(|name| name.is_repeated_by(view, &request));
+    let mut command = modify::prepare_with(view, &connection.identity, request, controls.leniency())?;
+    if is_repeated {
+        let permissive = WriteControls { permissive: true, ..WriteControls::default() };
+        (command.level, command.controls) = (PROTOCOL_LEVEL, Some(Box::new(permissive)));
+    }
+    Ok(command)
 }

@@ -1,7 +1,9 @@
 //! Modify DN (RFC 4511 4.9).
 
+use bindery_directory::Vacated;
 use bindery_directory::command::Command;
 use bindery_directory::op::modify_dn;
+use bindery_wire::ResultCode;
 use bindery_wire::request::ModifyDnRequest;
 
 use super::password;
@@ -12,15 +14,18 @@ use crate::ldap::respond::Answer;
 
 /// Builds the command that renames an entry, or moves a subtree.
 pub fn modify_dn(
-    connection: &Connection,
+    connection: &mut Connection,
     request: &ModifyDnRequest<'_>,
     controls: &RequestControls,
 ) -> Result<Command, Answer> {
-    for dn in std::iter::once(request.dn).chain(request.new_superior) {
-        require_here(connection, dn, controls)?;
+    require_here(connection, request.dn, controls)?;
+    match request.new_superior.map_or(Ok(()), |parent| require_here(connection, parent, controls)) {
+        Err(answer) if answer.code() == ResultCode::REFERRAL => return Err(Answer::move_to_other_server()),
+        checked => checked?,
     }
     let (view, request) = (connection.latest(), convert(request)?);
     password::check_name(connection, &view, &request.new_rdn)?;
+    connection.vacated = Some(Box::new(Vacated::renamed(&request)));
     Ok(modify_dn::prepare(&view, &connection.identity, request)?)
 }
 

@@ -258,6 +258,33 @@ async fn judge_steps(
     Ok(())
 }
 
+/// Makes a request that only adds passwords delete their present hashes first. A compare cannot
+/// find a clear password, so tools add it on every run. Logins would verify all the copies.
+pub(super) async fn drop_repeated(
+    connection: &Connection,
+    view: &ReadView,
+    request: &mut modify::ModifyRequest,
+) -> Result<(), Answer> {
+    let steps = || request.changes.iter().filter(|(_, name, _)| is_password(view, name));
+    if !steps().all(|(kind, name, _)| *kind == ChangeKind::Add && name.eq_ignore_ascii_case("userPassword")) {
+        return Ok(());
+    }
+    let added: Vec<&[u8]> = steps().flat_map(|(.., values)| values).filter_map(|own| password::clear_of(own)).collect();
+    let mut repeated = Vec::new();
+    for stored in view.password_hashes_at(&request.dn)?.into_iter().rev().take(VALUES_MAX) {
+        for clear in &added {
+            if connection.passwords().verify(std::slice::from_ref(&stored), clear).await? {
+                repeated.push(stored);
+                break;
+            }
+        }
+    }
+    if !repeated.is_empty() {
+        request.changes.insert(0, (ChangeKind::Delete, "userPassword".to_owned(), repeated));
+    }
+    Ok(())
+}
+
 fn is_owner(connection: &Connection, target: &BindTarget) -> bool {
     let Identity::User { id, .. } = &target.identity else { return false };
     matches!(&connection.identity, Identity::User { id: own, .. } if own == id)

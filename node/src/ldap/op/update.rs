@@ -98,7 +98,7 @@ impl Update<'_> {
     async fn attempt(self, connection: &mut Connection, controls: &RequestControls) -> Result<Command, Answer> {
         match self {
             Update::Add(request) => add::add(connection, request, controls).await,
-            Update::Delete(request) => delete::delete(connection, request, controls),
+            Update::Delete(request) => delete::delete(connection, request, controls).await,
             Update::Modify(request) => modify::modify(connection, request, controls).await,
             Update::ModifyDn(request) => modify_dn::modify_dn(connection, request, controls),
         }

@@ -14,6 +14,8 @@ use crate::tree::tables::{self, DN, PARENT};
 use bindery_model::dn::NormDn;
 use bindery_store::WriteTxn;
 
+pub use crate::change::admission::check_subtree;
+
 /// A client's delete request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeleteRequest {

@@ -17,7 +17,7 @@ impl ReadView {
     /// Returns the URIs of `entry` if it is a referral object.
     pub(crate) fn referral_uris(&self, id: u64, entry: &StoredEntry<'_>, referrals: &Special) -> Option<Vec<Vec<u8>>> {
         let is_one = self.is_special(referrals, id, entry);
-        is_one.then(|| entry.values_of(referrals.mark).map(<[u8]>::to_vec).collect())
+        is_one.then(|| entry.values_of(referrals.mark).map(|value| uri::without_label(value).to_vec()).collect())
     }
 
     /// Returns the URIs to refer the client to if `dn` is at or below a referral object (RFC 4511

@@ -26,6 +26,14 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b':')
     .remove(b'@');
 
+/// Drops the label that may follow a URI after a space (RFC 3296 2.2). Text with `=` is rather the
+/// rest of a DN whose spaces nobody has escaped.
+pub(super) fn without_label(value: &[u8]) -> &[u8] {
+    let value = value.trim_ascii_start();
+    let (uri, label) = value.split_at(value.iter().position(|byte| *byte == b' ').unwrap_or(value.len()));
+    if label.contains(&b'=') { value } else { uri }
+}
+
 /// Splits an LDAP URL into `scheme://host` and the still escaped DN. Returns `None` for other
 /// URIs, which clients receive unchanged.
 fn parts(uri: &[u8]) -> Option<(&str, &str)> {
@@ -104,6 +112,12 @@ mod tests {
         assert_eq!(target("http://b/dc=b"), "http://b/dc=b");
         assert_eq!(for_target(b"ldap://b/dc=b", &[]), b"ldap://b/dc=b");
         assert_eq!(for_target(b"ldap://\xff/dc=b", below.rdns()), b"ldap://\xff/dc=b");
+    }
+
+    #[test]
+    fn a_label_is_dropped_but_not_the_rest_of_a_dn() {
+        assert_eq!(without_label(b"ldap://b/dc=b Branch office"), b"ldap://b/dc=b");
+        assert_eq!(without_label(b"ldap://b/ou=Branch office,dc=b"), b"ldap://b/ou=Branch office,dc=b");
     }
 
     #[test]
