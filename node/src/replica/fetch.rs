@@ -29,6 +29,9 @@ const INSTALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The minimum interval between warnings that no node provides a snapshot.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The error of a fetch that the node has given up because it is stopping.
+pub const STOPPED: &str = "stopped while the directory was being fetched from another node";
+
 /// Fetches snapshots over gRPC, and retries until it succeeds or is stopped.
 pub struct Fetcher {
     /// This node's name.
@@ -59,7 +62,7 @@ impl Fetch for Fetcher {
 
     fn try_fetch(&self, directory: &Directory, contains: u64, from: Sources<'_>) -> Result<bool, MachineError> {
         if self.stopped.load(Ordering::Acquire) {
-            return Err(MachineError::new("stopped while the directory was being fetched from another node"));
+            return Err(MachineError::new(STOPPED));
         }
         self.limit_blocking_install(directory)?;
         let damage = directory.damage().map(tracing::field::display);

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bindery_directory::DirectoryOptions;
-use bindery_raft::{LowSpaceCheck, Options};
+use bindery_raft::{FatalHandler, LowSpaceCheck, Options};
 use bindery_store::StoreOptions;
 
+use super::fetch;
 use crate::config::Config;
 use crate::host::disk;
 
@@ -43,6 +44,16 @@ pub fn raft_options(config: &Config) -> Options {
         short_of_room: LowSpaceCheck(Arc::new(move || disk::is_low_on_space(&data, segment_bytes))),
         checkpoint_interval: Duration::from_secs(config.raft.checkpoint_s),
         tail_cache_bytes: config.budget.log_tail_bytes() as usize,
+        fatal: unless_stopping(defaults.fatal.clone()),
         ..defaults
     }
+}
+
+/// A stop interrupts an entry that waits for a fetch. That is no failure: the next start applies
+/// the entry again.
+fn unless_stopping(fatal: FatalHandler) -> FatalHandler {
+    FatalHandler(Arc::new(move |why| match why.ends_with(fetch::STOPPED) {
+        true => tracing::info!("{}", fetch::STOPPED),
+        false => (fatal.0)(why),
+    }))
 }

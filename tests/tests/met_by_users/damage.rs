@@ -133,6 +133,20 @@ fn u87_a_single_node_reports_the_remedy_and_serves_its_intact_pages() {
 }
 
 #[test]
+fn a_node_stops_cleanly_while_a_write_waits_for_a_repair() {
+    let mut cluster = damaged(single(), MARKER);
+    let node = &mut cluster.nodes[0];
+    let mut admin = Client::admin(node.ldap).unwrap();
+    admin.set_timeout(std::time::Duration::from_secs(1));
+    assert!(!admin.delete(&dn("u300")).is_ok_and(|deleted| deleted.code == 0));
+    assert!(node.stop().success() && !node.output().contains("fatal error"), "{}", node.output());
+    // Only the log has the deletion.
+    flip_bits(node, &format!("{}{}", char::from(MARKER.as_bytes()[0] ^ 1), &MARKER[1..]));
+    node.start();
+    eventually(node, |node| found(node, "(uid=*)") == Some(PEOPLE - 1));
+}
+
+#[test]
 fn one_node_rebuilds_its_store_from_the_log_and_repairs_the_others() {
     let mut cluster = ProcessCluster::three();
     let mut admin = Client::admin(cluster.nodes[0].ldap).unwrap();
