@@ -206,6 +206,14 @@ impl Node {
         std::fs::remove_dir_all(self.data()).expect("data directory");
     }
 
+    /// Returns the first finding of `bindery healthcheck` for `check`.
+    pub fn finding(&self, check: &str) -> serde_json::Value {
+        let health: serde_json::Value =
+            serde_json::from_slice(&self.admin(&["healthcheck", "-o", "json"]).stdout).expect("JSON");
+        let findings = health["findings"].as_array().expect("a list");
+        findings.iter().find(|finding| finding["check"] == check).expect("the check has run").clone()
+    }
+
     /// Returns the node's standard output and standard error so far.
     pub fn output(&self) -> String {
         std::fs::read_to_string(self.directory.join("output.log")).unwrap_or_default()

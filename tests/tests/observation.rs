@@ -71,19 +71,14 @@ fn every_operation_is_counted_by_its_result() {
 fn healthcheck_names_a_group_whose_url_is_unusable() {
     let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
     let node = &cluster.nodes[0];
-    let finding = || {
-        let health: serde_json::Value =
-            serde_json::from_slice(&node.admin(&["healthcheck", "-o", "json"]).stdout).unwrap();
-        health["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == "groups").unwrap().clone()
-    };
     let mut client = Client::admin(node.ldap).unwrap();
     client.add_suffix().unwrap().ok();
     let (group, url) = (format!("cn=all,{SUFFIX}"), format!("ldap:///{SUFFIX}?mail?sub?(uid=*)"));
     client.add(&group, &[("objectClass", &["groupOfURLs"]), ("memberURL", &[&url])]).unwrap().ok();
-    let found = finding();
+    let found = node.finding("groups");
     assert!(found["level"] == "warning" && found["what"].as_str().unwrap().contains(&group), "{found}");
     client.modify(&group, &[(ChangeOperation::Replace, "memberURL", &[&url.replace("?mail?", "??")])]).unwrap().ok();
-    assert_eq!(finding()["level"], "ok");
+    assert_eq!(node.finding("groups")["level"], "ok");
 }
 
 #[test]

@@ -12,6 +12,7 @@ use bindery_proto::raft::meeting_client::MeetingClient;
 use bindery_proto::raft::{HelloRequest, JoinRequest, Member};
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::support::eventually;
 use bindery_wire::filter::Assertion;
 use bindery_wire::oid::extended::START_TLS;
 use bindery_wire::request::{CompareRequest, ExtendedRequest, Request};
@@ -325,6 +326,25 @@ fn renewed_certificates_apply_to_new_connections_and_old_ones_stay_open() {
     cluster.nodes[leader].start();
     cluster.wait_ready(Duration::from_secs(30));
     cluster.equal_dumps();
+}
+
+#[test]
+fn an_expired_certificate_does_not_replace_a_valid_one() {
+    let cluster = cluster(1);
+    let (ca, file) = (cluster.certificates().join("ca.crt"), cluster.certificates().join("node1/tls.crt"));
+    let (valid, key) = (std::fs::read_to_string(&file).unwrap(), file.with_extension("key"));
+    let mut sign = Command::new("openssl");
+    sign.args(["x509", "-days", "0", "-in"]).arg(&file).arg("-signkey").arg(&key);
+    let expired = String::from_utf8(sign.output().expect("openssl is installed").stdout).unwrap();
+    std::fs::write(&file, &expired).unwrap();
+    let node = &cluster.nodes[0];
+    eventually(node, |node| node.output().matches("tls.crt: it has expired").count() == 2);
+    Client::ldaps(node.ldaps, &ca).expect("connected");
+
+    // A renewal may be appended to the file.
+    std::fs::write(&file, expired + &valid).unwrap();
+    let chosen = KeyPair::read(&file, &key).unwrap().chain.remove(0);
+    assert_eq!(Client::ldaps(node.ldaps, &ca).unwrap().server_certificate(), chosen.to_vec());
 }
 
 #[test]

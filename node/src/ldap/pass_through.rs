@@ -1,9 +1,8 @@
 //! Has another LDAP server verify the passwords that are stored as `{SASL}name`.
 
 use std::io;
-use std::sync::Arc;
 
-use bindery_ctl::tls::{Authorities, TlsError, provider};
+use bindery_ctl::tls::TlsError;
 use bindery_model::dn::{Ava, Rdn};
 use bindery_wire::client::{ResponseMessage, write_request};
 use bindery_wire::oid::extended::START_TLS;
@@ -14,18 +13,17 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::pass_through::{PassThroughConfig, Protection, RemoteServer};
 use crate::host::repeats::Repeats;
 use crate::limits;
+use crate::tls::remote::connector;
 
 /// The results that blame the name or the password. Others mean that the server cannot tell.
-const REFUSALS: [ResultCode; 5] = [
+const REFUSALS: [ResultCode; 4] = [
     ResultCode::INVALID_CREDENTIALS,
     ResultCode::INAPPROPRIATE_AUTHENTICATION,
-    ResultCode::INVALID_DN_SYNTAX,
     ResultCode::NO_SUCH_OBJECT,
     ResultCode::CONSTRAINT_VIOLATION,
 ];
@@ -40,12 +38,6 @@ pub struct PassThrough {
 
 impl PassThrough {
     pub fn open(config: PassThroughConfig) -> Result<PassThrough, TlsError> {
-        let connector = |path: &std::path::Path| {
-            let client = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-            let client = client.map_err(|error| TlsError::new(path, error))?;
-            let client = client.with_root_certificates(Authorities::read(path)?.0).with_no_client_auth();
-            Ok(TlsConnector::from(Arc::new(client)))
-        };
         let tls = config.ca.as_deref().map(connector).transpose()?;
         Ok(PassThrough { config, tls, places: Semaphore::new(limits::PASS_THROUGH_BINDS), preferred: 0.into() })
     }
@@ -66,6 +58,7 @@ impl PassThrough {
                     *self.preferred.lock() = at;
                     return Some(code == ResultCode::SUCCESS);
                 }
+                Ok(Ok(code @ ResultCode::INVALID_DN_SYNTAX)) => format!("{code}; check ldap.pass_through.name"),
                 Ok(Ok(code)) => code.to_string(),
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "no answer".to_owned(),

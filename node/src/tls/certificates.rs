@@ -6,6 +6,7 @@ use bindery_ctl::tls::TlsError;
 
 use super::cluster::ClusterTls;
 use super::ldap::LdapTls;
+use super::validity::Validity;
 use crate::config::Config;
 
 /// The TLS state of both front ends. A field is `None` if it is not configured.
@@ -16,12 +17,12 @@ pub struct Certificates {
 }
 
 /// A certificate that the node presents.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct InUse {
     /// The configuration section: `cluster.tls` or `ldap.tls`.
     pub purpose: &'static str,
-    pub expires_unix_s: i64,
-    /// Why the present files cannot replace it. The node could not start with them.
+    pub validity: Validity,
+    /// Why the present files cannot replace it. A restart would need them.
     pub reload_error: Option<String>,
 }
 
@@ -36,12 +37,12 @@ impl Certificates {
     pub fn in_use(&self) -> Vec<InUse> {
         let cluster = self.cluster.iter().map(|tls| InUse {
             purpose: "cluster.tls",
-            expires_unix_s: tls.expires_unix_s(),
+            validity: tls.validity(),
             reload_error: tls.reload_error(),
         });
         let ldap = self.ldap.iter().map(|tls| InUse {
             purpose: "ldap.tls",
-            expires_unix_s: tls.expires_unix_s(),
+            validity: tls.validity(),
             reload_error: tls.reload_error(),
         });
         cluster.chain(ldap).collect()

@@ -5,7 +5,7 @@
 use std::io;
 use std::sync::Arc;
 
-use bindery_ctl::tls::{Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, expiry_unix_s, provider};
+use bindery_ctl::tls::{Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, provider};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -14,6 +14,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::reload::Reloading;
 use super::revocation::serial_of;
+use super::validity::{Validity, now_s};
 use crate::config::tls::ClusterTlsFiles;
 use crate::host::secrets;
 
@@ -25,7 +26,7 @@ struct State {
     client: ClientTls,
     /// The identity in this node's certificate.
     own: Identity,
-    expires_unix_s: i64,
+    validity: Validity,
     serial: String,
 }
 
@@ -36,7 +37,7 @@ impl ClusterTls {
     pub fn open(files: ClusterTlsFiles, name: &str) -> Result<ClusterTls, TlsError> {
         let name = name.to_owned();
         let paths = vec![files.ca.clone(), files.cert.clone(), files.key.clone()];
-        Reloading::open(paths, move || make(&files, &name)).map(ClusterTls)
+        Reloading::open(paths, move |old| make(&files, &name, old)).map(ClusterTls)
     }
 
     /// See [`Reloading::refresh`].
@@ -49,8 +50,8 @@ impl ClusterTls {
         self.0.error()
     }
 
-    pub fn expires_unix_s(&self) -> i64 {
-        self.0.current().expires_unix_s
+    pub fn validity(&self) -> Validity {
+        self.0.current().validity
     }
 
     /// Returns the serial number of the certificate in use.
@@ -102,13 +103,15 @@ fn check_cluster(found: &Identity, own: &Identity) -> Result<(), String> {
     Err(format!("{found} belongs to another cluster than {own}"))
 }
 
-fn make(files: &ClusterTlsFiles, name: &str) -> Result<State, TlsError> {
+fn make(files: &ClusterTlsFiles, name: &str, old: Option<&State>) -> Result<State, TlsError> {
     let authorities = Authorities::read(&files.ca)?;
     let pair = KeyPair::read(&files.cert, &files.key)?;
+    let of_certificate = |why: String| TlsError::new(&files.cert, why);
+    let validity = Validity::of(&pair.chain).and_then(|new| new.require_no_worse(old.map(|old| old.validity), now_s()));
+    let validity = validity.map_err(of_certificate)?;
     if let Some(warning) = secrets::exposure(&files.key, "the private key") {
         tracing::warn!("cluster.tls.key: {warning}");
     }
-    let of_certificate = |why: String| TlsError::new(&files.cert, why);
     let own = Identity::of(&pair.chain[0]).map_err(of_certificate)?;
     if own.role != Role::Node || own.name != name {
         return Err(of_certificate(format!("it is the certificate of {own}, but this node is {name:?} (id)")));
@@ -116,7 +119,6 @@ fn make(files: &ClusterTlsFiles, name: &str) -> Result<State, TlsError> {
     authorities
         .check(&pair.chain, true)
         .map_err(|why| of_certificate(format!("{why} (cluster.tls.ca is {})", files.ca.display())))?;
-    let expires_unix_s = expiry_unix_s(&pair.chain[0]).map_err(of_certificate)?;
     let serial = serial_of(&pair.chain[0]).unwrap_or_default();
     let unusable =
         |error: &dyn std::fmt::Display| of_certificate(format!("{error} (with the key {})", files.key.display()));
@@ -137,5 +139,5 @@ fn make(files: &ClusterTlsFiles, name: &str) -> Result<State, TlsError> {
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
     let client = ClientTls::new(&authorities, Some(pair)).map_err(|error| unusable(&error))?;
-    Ok(State { server: Arc::new(server), client, own, expires_unix_s, serial })
+    Ok(State { server: Arc::new(server), client, own, validity, serial })
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use bindery_ctl::tls::{Authorities, KeyPair, TlsError, expiry_unix_s, provider};
+use bindery_ctl::tls::{Authorities, KeyPair, TlsError, provider};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -14,12 +14,13 @@ use tokio_rustls::server::TlsStream;
 
 use super::channel::{self, Channel};
 use super::reload::Reloading;
+use super::validity::{Validity, now_s};
 use crate::config::tls::LdapTlsFiles;
 use crate::host::secrets;
 
 struct State {
     server: Arc<ServerConfig>,
-    expires_unix_s: i64,
+    validity: Validity,
     certificate_hash: Arc<[u8]>,
 }
 
@@ -28,7 +29,7 @@ pub struct LdapTls(Reloading<State>);
 impl LdapTls {
     pub fn open(files: LdapTlsFiles) -> Result<LdapTls, TlsError> {
         let paths = [&files.cert, &files.key].into_iter().chain(&files.client_ca).cloned().collect();
-        Reloading::open(paths, move || make(&files)).map(LdapTls)
+        Reloading::open(paths, move |old| make(&files, old)).map(LdapTls)
     }
 
     /// See [`Reloading::refresh`].
@@ -41,8 +42,8 @@ impl LdapTls {
         self.0.error()
     }
 
-    pub fn expires_unix_s(&self) -> i64 {
-        self.0.current().expires_unix_s
+    pub fn validity(&self) -> Validity {
+        self.0.current().validity
     }
 
     /// Performs the server's side of the handshake with the current certificate.
@@ -54,12 +55,13 @@ impl LdapTls {
     }
 }
 
-fn make(files: &LdapTlsFiles) -> Result<State, TlsError> {
+fn make(files: &LdapTlsFiles, old: Option<&State>) -> Result<State, TlsError> {
     let pair = KeyPair::read(&files.cert, &files.key)?;
+    let validity = Validity::of(&pair.chain).and_then(|new| new.require_no_worse(old.map(|old| old.validity), now_s()));
+    let validity = validity.map_err(|why| TlsError::new(&files.cert, why))?;
     if let Some(warning) = secrets::exposure(&files.key, "the private key") {
         tracing::warn!("ldap.tls.key: {warning}");
     }
-    let expires_unix_s = expiry_unix_s(&pair.chain[0]).map_err(|why| TlsError::new(&files.cert, why))?;
     let certificate_hash = channel::certificate_hash(&pair.chain[0]).into();
     let unusable = |error: &dyn std::fmt::Display| {
         TlsError::new(&files.cert, format!("{error} (with the key {})", files.key.display()))
@@ -80,5 +82,5 @@ fn make(files: &LdapTlsFiles) -> Result<State, TlsError> {
     server.ticketer = Ticketer::new().map_err(|error| unusable(&error))?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 1;
-    Ok(State { server: Arc::new(server), expires_unix_s, certificate_hash })
+    Ok(State { server: Arc::new(server), validity, certificate_hash })
 }

@@ -3,7 +3,8 @@
 //! `certificates` holds both configurations, `cluster` and `ldap`. `watch` and `reload` read them
 //! again when their files change, which does not affect open connections. `network` dials other
 //! nodes. `revocation` tracks revoked certificates, and `severable` closes their connections.
-//! `local_user` protects a loopback cluster that runs without TLS.
+//! `local_user` protects a loopback cluster that runs without TLS. `validity` judges a
+//! certificate, and `remote` connects to other LDAP servers.
 
 mod certificates;
 mod channel;
@@ -12,8 +13,10 @@ mod ldap;
 pub mod local_user;
 mod network;
 mod reload;
+pub mod remote;
 pub mod revocation;
 pub mod severable;
+mod validity;
 mod watch;
 
 pub use certificates::{Certificates, InUse};

@@ -8,7 +8,7 @@ use bindery_ctl::tls::TlsError;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
-type Make<T> = Box<dyn Fn() -> Result<T, TlsError> + Send + Sync>;
+type Make<T> = Box<dyn Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync>;
 
 pub struct Reloading<T> {
     files: Vec<PathBuf>,
@@ -21,13 +21,14 @@ pub struct Reloading<T> {
 }
 
 impl<T> Reloading<T> {
-    /// Builds the first value. `files` must list every file that `make` reads.
+    /// Builds the first value. `files` must list every file that `make` reads. `make` gets the
+    /// value that it replaces.
     pub fn open(
         files: Vec<PathBuf>,
-        make: impl Fn() -> Result<T, TlsError> + Send + Sync + 'static,
+        make: impl Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync + 'static,
     ) -> Result<Reloading<T>, TlsError> {
         let fingerprint = Mutex::new(fingerprint(&files));
-        let current = ArcSwap::from_pointee(make()?);
+        let current = ArcSwap::from_pointee(make(None)?);
         Ok(Reloading { files, make: Box::new(make), current, fingerprint, error: Mutex::default() })
     }
 
@@ -57,7 +58,7 @@ impl<T> Reloading<T> {
         if now == *seen {
             return Ok(false);
         }
-        self.current.store(Arc::new((self.make)()?));
+        self.current.store(Arc::new((self.make)(Some(&self.current()))?));
         *seen = now;
         Ok(true)
     }
@@ -83,7 +84,7 @@ mod tests {
         let file = folder.path().join("number");
         std::fs::write(&file, "1").unwrap();
         let path = file.clone();
-        let make = move || {
+        let make = move |_: Option<&u32>| {
             let text = std::fs::read_to_string(&path).map_err(|error| TlsError::new(&path, error))?;
             text.parse::<u32>().map_err(|error| TlsError::new(&path, error))
         };

@@ -1,12 +1,13 @@
 //! Reloads certificates when their files change, and warns before they expire.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bindery_ctl::tls::TlsError;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use super::certificates::{Certificates, InUse};
+use super::validity::now_s;
 
 /// How often the files are checked. SIGHUP triggers an immediate check.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -68,14 +69,16 @@ fn log_refresh(purpose: &str, last_error: Option<String>, refreshed: Result<bool
 }
 
 fn warn_about_expiry(certificates: &Certificates) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
-    for InUse { purpose, expires_unix_s, .. } in certificates.in_use() {
-        let left_s = expires_unix_s - now;
+    let now_s = now_s();
+    for InUse { purpose, validity, .. } in certificates.in_use() {
+        let left_s = validity.expires_s - now_s;
         if left_s <= 0 {
             tracing::error!("{purpose}: the certificate has expired, so new connections fail; renew it now");
+        } else if let Some(why) = validity.fault(now_s) {
+            tracing::error!("{purpose}: clients refuse the certificate, because {why}");
         } else if left_s < WARN_BEFORE_DAYS * DAY_S {
             tracing::warn!(
-                "{purpose}: the certificate expires in {} days; renew it (bindery certs renew)",
+                "{purpose}: the certificate expires in {} days; renew it (bindery certs renew, if Bindery issued it)",
                 left_s / DAY_S
             );
         }

@@ -1,16 +1,11 @@
 //! What the administration commands print, and how they end.
 
 use bindery_tests::client::{Client, search};
-use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, ProcessCluster, SUFFIX};
 use bindery_wire::request::ChangeOperation;
 use serde_json::Value;
 
 use crate::support::*;
-
-fn finding(node: &Node, check: &str) -> Value {
-    let health: Value = serde_json::from_slice(&node.admin(&["healthcheck", "-o", "json"]).stdout).unwrap();
-    health["findings"].as_array().unwrap().iter().find(|finding| finding["check"] == check).unwrap().clone()
-}
 
 #[test]
 fn u82_local_status_does_not_judge_nodes_that_it_never_asked() {
@@ -114,7 +109,7 @@ fn u119_one_cheap_search_without_an_index_is_no_warning() {
         for _ in 0..searches {
             client.search(&search(SUFFIX, "(description=x)")).unwrap().ok();
         }
-        let indexes = finding(node, "indexes");
+        let indexes = node.finding("indexes");
         has(&indexes.to_string(), "(description=?)");
         assert_eq!(indexes["level"], level);
     }
@@ -127,7 +122,7 @@ fn u119_an_even_number_of_voters_is_pointed_out() {
     let (node, advice) = (&cluster.nodes[leader], "2 voters tolerate no more failures than 1");
     eventually(node, |node| node.admin_ok(&["member", "list"]).matches("yes").count() == 3);
     succeeds(&node.admin(&["member", "remove", &cluster.nodes[(leader + 1) % 3].name]), advice);
-    eventually(node, |node| finding(node, "members").to_string().contains(advice));
+    eventually(node, |node| node.finding("members").to_string().contains(advice));
 }
 
 #[test]

@@ -85,6 +85,7 @@ fn u85_after_forty_idle_days_no_node_is_ready_for_writes_and_logins_are_quick() 
         login(node, &format!("u{n}"));
         assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
     }
+    assert_eq!(cluster.nodes[0].finding("serving")["level"], "critical");
     cluster.nodes[1].admin_ok(&["clock", "accept"]);
     cluster.nodes.iter().for_each(|node| eventually(node, |node| answers(node, "/ready?write", 200, "")));
     Client::admin(cluster.nodes[2].ldap).unwrap().add_person(SUFFIX, "after").unwrap().ok();

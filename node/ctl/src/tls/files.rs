@@ -1,5 +1,6 @@
 //! Reads certificates and keys from files, and checks that they belong together.
 
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -123,6 +124,8 @@ impl KeyPair {
         let public = signer.public_key().ok_or_else(|| TlsError::new(key_path, UNSUPPORTED_KEY))?;
         let mut chain: Vec<_> =
             found.iter().filter_map(|der| Some((X509Certificate::from_der(der).ok()?.1, der))).collect();
+        // A renewal may have been appended to the certificate that it replaces.
+        chain.sort_by_key(|(parsed, _)| (!parsed.validity().is_valid(), Reverse(parsed.validity().not_after)));
         let Some(own) = chain.iter().position(|(parsed, _)| parsed.public_key().raw == &public[..]) else {
             return Err(TlsError::new(
                 path,

@@ -7,7 +7,6 @@ use tonic::Status;
 
 use super::status;
 use crate::admin::shared::Shared;
-use crate::observe::readiness::LOW_ON_SPACE;
 use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL, normal_serial};
 
 /// The maximum number of revocations. They count towards the limit on settings, and must not use
@@ -77,7 +76,7 @@ fn check_members(nodes: &[NodeStatus], flags: &[String], before: &RevokeReply) -
     let (lost, kept): (Vec<_>, Vec<_>) =
         accepted.partition(|node| flags.contains(&format!("{REVOKED_SERIAL}{}", node.certificate_serial)));
     // A node also answers while it has no data, is catching up, or has a disk that hangs.
-    let is_working = |node: &NodeStatus| node.id.is_some() && ["", LOW_ON_SPACE].contains(&node.trouble.as_str());
+    let is_working = |node: &NodeStatus| node.id.is_some() && (node.trouble.is_empty() || node.writes_blocked);
     let working = kept.iter().filter(|node| node.voter && is_working(node)).count();
     if let Some(node) = lost.iter().find(|node| node.voter)
         && working * 2 <= nodes.iter().filter(|node| node.voter).count()

@@ -40,6 +40,13 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     let parts = &shared.parts;
     let cluster = parts.cluster.status();
     let mut status = convert::own(&cluster);
+    if let Some(report) = repair::report(&parts.cluster, &parts.directory) {
+        (status.damaged, status.trouble) = (true, report);
+    } else if parts.cluster.has_diverged() {
+        status.trouble = DIVERGED.to_owned();
+    } else if cluster.disk_hangs {
+        status.trouble = DISK_HANGS.to_owned();
+    }
     if status.trouble.is_empty() {
         status.trouble = cluster.abstention.unwrap_or_default();
     }
@@ -54,6 +61,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
         && let Some(ahead) = clock::blocking_clock_jump(&parts.cluster, &parts.directory, &*parts.clock)
     {
         let ahead = health::age_text(ahead);
+        status.writes_blocked = true;
         status.trouble = format!(
             "its clock is {ahead} ahead of the last change, and writes are refused: if the clock is correct, run \"bindery clock accept\""
         );
@@ -65,16 +73,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
         status.trouble = seed::PENDING.to_owned();
     }
     if status.trouble.is_empty() && parts.cluster.is_low_on_space() {
-        status.trouble = LOW_ON_SPACE.to_owned();
-    }
-    if cluster.disk_hangs {
-        status.trouble = DISK_HANGS.to_owned();
-    }
-    if parts.cluster.has_diverged() {
-        status.trouble = DIVERGED.to_owned();
-    }
-    if let Some(report) = repair::report(&parts.cluster, &parts.directory) {
-        (status.damaged, status.trouble) = (true, report);
+        (status.writes_blocked, status.trouble) = (true, LOW_ON_SPACE.to_owned());
     }
     let is_listed = |name: &str| name != cluster.name && parts.config.peers.iter().any(|peer| peer.name == name);
     status.lists_no_member = cluster.members.len() > 1 && !cluster.members.iter().any(|member| is_listed(&member.name));
@@ -100,9 +99,10 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status
 }
 
-fn certificate(InUse { purpose, expires_unix_s, reload_error }: InUse) -> CertificateStatus {
+fn certificate(InUse { purpose, validity, reload_error }: InUse) -> CertificateStatus {
     let unusable_files = reload_error.unwrap_or_default();
-    CertificateStatus { purpose: purpose.to_owned(), expires_s: expires_unix_s, unusable_files }
+    let fault = validity.fault(now_s().cast_signed()).unwrap_or_default().to_owned();
+    CertificateStatus { purpose: purpose.to_owned(), expires_s: validity.expires_s, unusable_files, fault }
 }
 
 fn activity_of(activity: &activity::Activity) -> Activity {

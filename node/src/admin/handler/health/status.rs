@@ -201,7 +201,8 @@ fn serving(status: &StatusReply, node: &NodeStatus) -> HealthFinding {
         return ok("serving", &node.name, what.to_owned());
     }
     // A node that is joining or catching up only needs time, so that is not critical.
-    let level = if node.role() == Role::Stopped || node.damaged { HealthLevel::Critical } else { HealthLevel::Warning };
+    let needs_operator = node.role() == Role::Stopped || node.damaged || node.writes_blocked;
+    let level = if needs_operator { HealthLevel::Critical } else { HealthLevel::Warning };
     finding("serving", &node.name, level, node.trouble.clone(), "see the node's log for details")
 }
 
@@ -282,6 +283,11 @@ fn clock(node: &NodeStatus) -> Option<HealthFinding> {
 fn expiry(node: &NodeStatus, certificate: &CertificateStatus, now_s: u64) -> HealthFinding {
     let expires_s = u64::try_from(certificate.expires_s).unwrap_or(0);
     let left_s = expires_s.saturating_sub(now_s);
+    if left_s > 0 && !certificate.fault.is_empty() {
+        let what = format!("clients refuse the certificate of {}, because {}", certificate.purpose, certificate.fault);
+        let remedy = "replace it; the node reads it without a restart";
+        return finding("certificates", &node.name, HealthLevel::Critical, what, remedy);
+    }
     let time = age_text(Duration::from_secs(expires_s.abs_diff(now_s)));
     let when = if left_s == 0 { format!("expired {time} ago") } else { format!("expires in {time}") };
     let what = format!("the certificate of {} {when}", certificate.purpose);
@@ -295,7 +301,7 @@ fn expiry(node: &NodeStatus, certificate: &CertificateStatus, now_s: u64) -> Hea
         &node.name,
         level,
         what,
-        "renew it (\"bindery certs renew\"); the node reads it without a restart",
+        "renew it (\"bindery certs renew\", if Bindery issued it); the node reads it without a restart",
     )
 }
 
@@ -304,7 +310,7 @@ fn files(
     CertificateStatus { purpose, unusable_files, .. }: &CertificateStatus,
 ) -> Option<HealthFinding> {
     let what = format!("the changed files of {purpose} cannot be used: {unusable_files}");
-    let remedy = "correct them before the node restarts, because it cannot start with them";
+    let remedy = "correct them before the node restarts, because it then has no others";
     (!unusable_files.is_empty()).then(|| finding("certificates", &node.name, HealthLevel::Warning, what, remedy))
 }
 
@@ -421,6 +427,8 @@ mod tests {
         assert_eq!(found(ends(60)), []);
         assert_eq!(found(ends(10)), one("certificates", "b", Warning));
         assert_eq!(found(ends(-1)), one("certificates", "b", Critical));
+        let faulty = CertificateStatus { fault: "x".into(), ..certificate(60) };
+        assert_eq!(found(|status| status.nodes[1].certificates = vec![faulty]), one("certificates", "b", Critical));
         assert_eq!(found(|status| status.nodes[0].trouble = "x".into()), one("serving", "a", Warning));
     }
 
