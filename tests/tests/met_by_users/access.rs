@@ -254,6 +254,28 @@ fn rules_that_have_stopped_applying_are_reported() {
 }
 
 #[test]
+fn heimdals_keys_are_reported_until_a_rule_hides_them() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    let schema = "attributetype ( 1.3.6.1.4.1.5322.10.1.10 NAME 'krb5Key' SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )";
+    node.admin_ok(&["schema", "add", &file(node, "hdb.schema", schema)]);
+    load(node, &format!("dn: cn=kdc,{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\nkrb5Key: x\n"));
+    has(&node.finding("access rules").to_string(), "every account read the password hashes in krb5Key");
+    succeeds(&set_rules(node, &format!("access to attrs=krb5Key by * none\n{HIDE_PASSWORDS}")), "");
+    assert_eq!(node.finding("access rules")["level"], "ok");
+}
+
+#[test]
+fn dropping_a_kind_of_group_warns_if_rules_test_member_of() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    let kinds = |value| text(&node.admin(&["config", "set", "groups.member_of", value]));
+    assert!(!kinds("groupOfNames:member posixGroup:memberUid").contains("warning"));
+    succeeds(&set_rules(node, &format!("access to filter=(memberOf=cn=g,{SUFFIX}) by * none\n{HIDE_PASSWORDS}")), "");
+    has(&kinds("groupOfNames:member"), "no longer shows groups of the kind posixGroup:memberUid");
+}
+
+#[test]
 fn settings_that_do_not_do_what_they_seem_to_are_pointed_out() {
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];

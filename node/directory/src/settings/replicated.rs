@@ -2,7 +2,7 @@
 //! in one record, which only log entries change.
 
 use super::in_force::InForce;
-use super::known::{ACCESS_RULES, ATTRIBUTE_OPTIONS, KnownSetting, OFF, PASSWORD_POLICY};
+use super::known::{ACCESS_RULES, ATTRIBUTE_OPTIONS, KnownSetting, MEMBER_OF, OFF, PASSWORD_POLICY};
 use crate::access::{self, Rule};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::tree::naming_context::NamingContext;
@@ -98,6 +98,11 @@ impl Settings {
     /// Returns the value of a known setting, or else its default.
     pub(crate) fn effective(&self, name: &str) -> &str {
         self.value(name).unwrap_or_else(|| KnownSetting::find(name).map_or("", |known| known.default))
+    }
+
+    /// Returns the kinds of group in `groups.member_of`, as it spells them.
+    pub fn group_kinds(&self) -> impl Iterator<Item = &str> {
+        self.effective(MEMBER_OF).split_ascii_whitespace().filter(|word| *word != OFF)
     }
 
     /// Returns whether clients can store values under an attribute option.

@@ -308,6 +308,7 @@ fn setting_changes_are_validated_together_and_no_ops_are_dropped() {
     commands.into_iter().for_each(|command| drop(node.run(command).unwrap()));
     assert!(node.view().settings().in_force().access_log);
     assert!(all(&node, changes()).unwrap().is_empty());
+    assert!(all(&node, vec![Operation::SuffixAdd(suffix("CN=subschema"))]).is_err());
     // The second suffix would overlap the first.
     let overlap = vec![Operation::SuffixAdd(suffix("o=x")), Operation::SuffixAdd(suffix("ou=y,o=x"))];
     assert_eq!(all(&node, overlap).unwrap_err().kind, ConstraintViolation);

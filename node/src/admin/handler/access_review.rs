@@ -38,6 +38,15 @@ pub fn review(view: &ReadView, next: &Settings, guard: bool) -> Result<Vec<Strin
     if next.custom_access_rules().is_some_and(|rules| Some(rules) != now.custom_access_rules()) {
         warnings.extend(review_reach(view, next).map_err(|error| Status::internal(error.to_string()))?);
     }
+    let is_dropped = |kind: &&str| !next.group_kinds().any(|left| left.eq_ignore_ascii_case(kind));
+    if let Some(kind) = now.group_kinds().find(is_dropped)
+        && RuleNeeds::of(&next.access_rules(), view.schema()).member_of
+    {
+        warnings.push(format!(
+            "the access rules test memberOf, which no longer shows groups of the kind {kind}: check that no rule \
+             relied on one to hide something"
+        ));
+    }
     Ok(warnings)
 }
 

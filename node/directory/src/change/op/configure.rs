@@ -19,6 +19,7 @@ use crate::tree::name::Name;
 use crate::tree::naming_context::suffix_rdn_key;
 use crate::tree::records::Records;
 use crate::tree::tables::{META, META_SETTINGS, ROOT_ID};
+use crate::tree::well_known::SUBSCHEMA_DN;
 use bindery_model::password::Scheme;
 use prost::Message;
 use std::sync::Arc;
@@ -84,6 +85,10 @@ pub fn prepare_all(
                 let name = Name::parse(&suffix.dn, schema)?;
                 if settings.naming_contexts().iter().any(|context| context.norm == name.norm) {
                     continue;
+                }
+                if name.norm == Name::parse(SUBSCHEMA_DN, schema)?.norm {
+                    let why = format!("clients read the schema from {SUBSCHEMA_DN}: choose another suffix");
+                    return Err(OpError::new(OpErrorKind::ConstraintViolation, why));
                 }
                 if record.naming_contexts.len() >= NAMING_CONTEXTS_MAX {
                     let why = format!(
