@@ -37,7 +37,16 @@ pub(crate) fn is_membership_committed(metrics: &Metrics) -> bool {
 /// Returns whether the leader has had `contact` with a quorum within `age`. openraft keeps a
 /// leader that has lost its quorum, although it can commit nothing.
 pub(crate) fn hears_quorum(metrics: &Metrics, age: Duration, contact: impl Fn(u64) -> Option<Duration>) -> bool {
-    let heard = |id: &u64| *id == metrics.id || contact(*id).is_some_and(|contact| contact < age);
+    is_quorum(metrics, |id| id == metrics.id || contact(id).is_some_and(|contact| contact < age))
+}
+
+/// Returns whether the leader has heard, within `age`, enough voters to replace it without its own
+/// vote. Only those that `counts` selects count.
+pub(crate) fn hears_successors(metrics: &Metrics, age: Duration, counts: impl Fn(u64) -> bool) -> bool {
+    is_quorum(metrics, |id| id != metrics.id && counts(id) && last_contact(metrics, id).is_some_and(|ago| ago < age))
+}
+
+fn is_quorum(metrics: &Metrics, counts: impl Fn(u64) -> bool) -> bool {
     let mut configs = metrics.membership_config.membership().get_joint_config().iter();
-    configs.all(|voters| voters.iter().filter(|id| heard(id)).count() * 2 > voters.len())
+    configs.all(|voters| voters.iter().filter(|id| counts(**id)).count() * 2 > voters.len())
 }

@@ -49,7 +49,8 @@ impl Sender {
     }
 }
 
-/// The timeout for establishing a connection.
+/// The timeout for one round trip while a connection is established. It limits how far apart
+/// nodes can be.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The HTTP/2 ping interval and ping timeout. A dead peer is detected within twice this time.
 pub const KEEPALIVE: Duration = Duration::from_secs(2);

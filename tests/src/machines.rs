@@ -89,6 +89,22 @@ impl Machines {
         }
     }
 
+    /// Silently drops the connections that other machines open to `port`, but not their answers.
+    pub fn block_port(&self, machine: usize, port: u16) {
+        self.firewall(machine, &format!("-A INPUT -p tcp --dport {port} -j DROP"))
+            .expect("iptables worked during setup");
+    }
+
+    /// Silently drops the large packets between a machine and the others, as a wrong MTU does.
+    pub fn drop_large_packets(&self, machine: usize) {
+        for other in (0..self.addresses.len()).filter(|other| *other != machine) {
+            for (from, to) in [(machine, other), (other, machine)] {
+                let rule = format!("-A INPUT -s {} -m length --length 1400: -j DROP", self.addresses[from]);
+                self.firewall(to, &rule).expect("iptables can match lengths");
+            }
+        }
+    }
+
     /// Limits the rate at which a machine receives, or removes that limit.
     pub fn throttle(&self, machine: usize, kbit_per_second: Option<u32>) {
         let change = match kbit_per_second {

@@ -25,6 +25,7 @@ struct State {
     passed: AtomicU64,
     /// 0 means no limit.
     bytes_per_second: AtomicU64,
+    delay_ms: AtomicU64,
     is_blackhole: AtomicBool,
 }
 
@@ -94,6 +95,11 @@ impl Proxy {
         }
     }
 
+    /// Holds back everything on its way to the target.
+    pub fn delay(&self, ms: u64) {
+        self.state.delay_ms.store(ms, Ordering::Relaxed);
+    }
+
     /// Limits the rate of each connection towards the target. `None` lifts the limit.
     pub fn throttle(&self, bytes_per_second: Option<u64>) {
         self.state.bytes_per_second.store(bytes_per_second.unwrap_or(0), Ordering::Relaxed);
@@ -119,6 +125,7 @@ impl State {
         if let Some(us) = (bytes * 1_000_000).checked_div(self.bytes_per_second.load(Ordering::Relaxed)) {
             std::thread::sleep(Duration::from_micros(us));
         }
+        std::thread::sleep(Duration::from_millis(self.delay_ms.load(Ordering::Relaxed)));
         self.passed.fetch_add(bytes, Ordering::Relaxed);
     }
 }

@@ -153,7 +153,7 @@ fn a_new_node_that_lists_no_member_is_reported_and_joins_after_the_correction() 
     let (old, new) = (&cluster.nodes[0], &cluster.nodes[1]);
     let address = new.grpc.to_string();
     eventually(new, |node| text(&node.admin(&["status"])).contains("waiting for node3"));
-    let why = "waiting for node3 to form the cluster; its cluster.peers must list members";
+    let why = "waiting for node3 to form the cluster; not reached: node3 (";
     succeeds(&old.admin(&["member", "add", "node2", &address]), &format!("node2 has not joined yet: {why}"));
     fails(&old.admin(&["member", "replace", "node1", "node2", &address]), &format!("has not joined ({why}"));
     assert_eq!(members(&cluster, 0), [("node1".to_owned(), true), ("node2".to_owned(), false)]);

@@ -9,7 +9,7 @@ use bindery_tests::clients::{Clients, UNAVAILABLE, Work};
 use bindery_tests::count::scaled;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
-use bindery_tests::support::edit_config;
+use bindery_tests::support::{answers, edit_config, eventually, has};
 use bindery_wire::request::ChangeOperation;
 
 /// The workload of all tests.
@@ -122,6 +122,48 @@ fn a_leader_that_reaches_only_one_follower_lets_the_others_elect() {
         machines(&cluster).mend();
         clients.settle(&mut cluster);
     });
+}
+
+#[test]
+fn a_leader_that_nobody_can_call_hands_over() {
+    apart("a_leader_that_nobody_can_call_hands_over", 3, |mut cluster| {
+        let clients = Clients::start(&cluster, WORK);
+        clients.wait_for_writes(100, RECOVERY_TIMEOUT);
+        let leader = cluster.leader();
+        machines(&cluster).block_port(leader, cluster.nodes[leader].grpc.port());
+        write_through(&cluster, (leader + 1) % 3, "x");
+        has(&cluster.nodes[leader].output(), "check its firewall");
+        machines(&cluster).mend();
+        clients.settle(&mut cluster);
+    });
+}
+
+#[test]
+fn a_leader_whose_large_packets_are_dropped_makes_way() {
+    apart("a_leader_whose_large_packets_are_dropped_makes_way", 3, |mut cluster| {
+        let clients = Clients::start(&cluster, WORK);
+        clients.wait_for_writes(100, RECOVERY_TIMEOUT);
+        let leader = cluster.leader();
+        machines(&cluster).drop_large_packets(leader);
+        let (mut client, large) = (Client::admin(cluster.nodes[leader].ldap).expect("a ready node"), "x".repeat(3_000));
+        client.set_timeout(Duration::from_secs(1));
+        assert!(client.modify(SUFFIX, &[(ChangeOperation::Replace, "description", &[&large])]).is_err());
+        write_through(&cluster, (leader + 1) % 3, &large);
+        has(&cluster.nodes[leader].output(), "check the network's MTU");
+        eventually(&cluster.nodes[leader], |node| answers(node, "/ready?write", 503, ""));
+        machines(&cluster).mend();
+        clients.settle(&mut cluster);
+    });
+}
+
+/// Repeats a write until it succeeds.
+fn write_through(cluster: &ProcessCluster, node: usize, description: &str) {
+    let (began, mut client) = (Instant::now(), Client::admin(cluster.nodes[node].ldap).expect("a ready node"));
+    let change = [(ChangeOperation::Replace, "description", &[description][..])];
+    while client.modify(SUFFIX, &change).expect("a connection").code != 0 {
+        assert!(began.elapsed() < RECOVERY_TIMEOUT, "the majority accepts no writes");
+    }
+    println!("writes again after {:?}", began.elapsed());
 }
 
 /// Returns a node's own status.

@@ -101,7 +101,12 @@ async fn answer(method: Method, uri: Uri, sources: Arc<Sources>) -> Response<Ful
         ("/live", _) => text(StatusCode::OK, "live\n".to_owned()),
         ("/ready", None) => verdict(&read_obstacles(&sources.cluster, &sources.directory, &sources.reads)),
         ("/ready", Some("write")) => {
-            verdict(&write_obstacles(&sources.cluster, &sources.directory, &sources.reads, &SystemClock))
+            let reasons = write_obstacles(&sources.cluster, &sources.directory, &sources.reads, &SystemClock);
+            if reasons.is_empty() {
+                // Only a read shows that the leader can be called. Later checks report a failure.
+                let _ = sources.reads.reach_quorum().await;
+            }
+            verdict(&reasons)
         }
         ("/metrics", _) => match tokio::task::spawn_blocking(move || sources.text()).await {
             Ok(metrics) => respond(StatusCode::OK, METRICS_TYPE, metrics),

@@ -35,6 +35,8 @@ pub fn write_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads, 
     }
     if status.leader.is_none() {
         reasons.push("no leader is known: writes fail until one is elected".to_owned());
+    } else if reads.is_cut_off() {
+        reasons.push("this node hears a leader, but cannot call it or catch up with it".to_owned());
     }
     reasons.extend(status.abstention.filter(|_| status.trouble.is_none()));
     if clock::blocking_clock_jump(cluster, directory, clock).is_some() {

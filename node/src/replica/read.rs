@@ -172,7 +172,7 @@ impl Reads {
 
     /// Returns a confirmed view, or `None` if the caller should fall back to the local state.
     ///
-    /// Only the first reads after the quorum is lost wait for [`limits::PREFER_BARRIER`]. Later
+    /// Only the first reads after the quorum is lost wait for [`Reads::prefer_timeout`]. Later
     /// reads skip the barrier until one succeeds in the background.
     async fn prefer(&self) -> Result<Option<ReadView>, BarrierError> {
         let since = match self.reach_quorum().await {
@@ -193,12 +193,18 @@ impl Reads {
         self.cluster.read(Instant::now() + timeout, || self.indexed_view()).await
     }
 
+    /// Returns how long a read waits for a quorum before it does without. A barrier takes up to
+    /// two round trips, and a distant node would otherwise never confirm a read.
+    pub fn prefer_timeout(&self) -> Duration {
+        limits::PREFER_BARRIER + 2 * self.cluster.round_trip()
+    }
+
     /// Returns a view that a quorum has confirmed, or else the time at which the quorum was lost.
     pub async fn reach_quorum(&self) -> Result<ReadView, Instant> {
         if let Some(since) = self.quorum_lost_at() {
             return Err(since);
         }
-        self.newest(limits::PREFER_BARRIER).await.map_err(|_| self.mark_quorum_lost())
+        self.newest(self.prefer_timeout()).await.map_err(|_| self.mark_quorum_lost())
     }
 
     /// Records the loss of the quorum, so that `prefer` reads stop waiting. Returns when it was
@@ -224,10 +230,15 @@ impl Reads {
     /// Clears `cut_off` as soon as the quorum is back. Until then, any read may miss writes that
     /// other nodes have acknowledged.
     async fn await_quorum(self) {
+        let mut is_logged = false;
         loop {
+            if !is_logged && self.is_cut_off() {
+                is_logged = true;
+                tracing::warn!("this node cannot confirm reads with the leader; check the other nodes and the network");
+            }
             // Keep attempts short, so that none still waits for a dead leader long after the next
             // election.
-            match self.newest(limits::PREFER_BARRIER).await {
+            match self.newest(self.prefer_timeout()).await {
                 Ok(_) => break,
                 // A stopped node serves no more reads.
                 Err(BarrierError::Stopped) => return,
@@ -235,6 +246,9 @@ impl Reads {
             }
         }
         *self.state.cut_off.lock() = None;
+        if is_logged {
+            tracing::info!("this node confirms reads again");
+        }
     }
 
     /// Returns how many reads were served from the local state for lack of a quorum.
@@ -245,6 +259,11 @@ impl Reads {
     /// Returns when the quorum was lost, if it has not returned since.
     pub fn quorum_lost_at(&self) -> Option<Instant> {
         *self.state.cut_off.lock()
+    }
+
+    /// Returns whether the quorum has been lost for longer than an election or a stall explains.
+    pub fn is_cut_off(&self) -> bool {
+        self.quorum_lost_at().is_some_and(|since| since.elapsed() >= limits::CUT_OFF_AFTER)
     }
 
     /// Returns the latest local view without a barrier. That is enough to prepare a write, because

@@ -72,9 +72,11 @@ impl ClusterTls {
         Ok(stream)
     }
 
-    /// Connects to the node at `address`. If there are `names`, its certificate must have one.
-    pub async fn connect(
+    /// Secures a `stream` to the node at `address`. If there are `names`, its certificate must
+    /// have one.
+    pub async fn secure(
         &self,
+        stream: TcpStream,
         address: &str,
         names: &[String],
     ) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
@@ -88,7 +90,7 @@ impl ClusterTls {
                 _ => Ok(()),
             }
         };
-        state.client.connect(address, accept).await
+        state.client.secure(stream, address, accept).await
     }
 }
 

@@ -100,7 +100,7 @@ impl NodeNetwork {
     }
 
     async fn dial_clear(self, address: String) -> io::Result<TokioIo<TcpStream>> {
-        let stream = resolve::connect(&resolve::resolve(&address).await?).await?;
+        let stream = dial(&address).await?;
         if let Protection::SameUser = self.protection {
             local_user::require_own_server(&stream)?;
         }
@@ -112,7 +112,8 @@ impl NodeNetwork {
         tls: Arc<ClusterTls>,
         address: String,
     ) -> io::Result<TokioIo<Severable<TlsStream<TcpStream>>>> {
-        let stream = tls.connect(&address, &self.names.at(&address)).await?;
+        let (stream, names) = (dial(&address).await?, self.names.at(&address));
+        let stream = step("the TLS handshake", tls.secure(stream, &address, &names)).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let presented = certificate.and_then(Presented::of).ok_or(io::ErrorKind::InvalidData)?;
         self.revocations.check(&presented).map_err(io::Error::other)?;
@@ -126,14 +127,14 @@ impl NodeNetwork {
 
     fn channel(&self, endpoint: Endpoint, address: &str) -> Channel {
         let (endpoint, network, address) =
-            (endpoint.connect_timeout(2 * CONNECT_TIMEOUT), self.clone(), address.to_owned());
+            (endpoint.connect_timeout(4 * CONNECT_TIMEOUT), self.clone(), address.to_owned());
         match self.protection.clone() {
             // The connector handles TLS, so that each reconnect uses the current certificate.
             Protection::Tls(tls) => endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-                with_connect_timeout(network.clone().dial_tls(tls.clone(), address.clone()))
+                network.clone().dial_tls(tls.clone(), address.clone())
             })),
             _ => endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-                with_connect_timeout(network.clone().dial_clear(address.clone()))
+                network.clone().dial_clear(address.clone())
             })),
         }
     }
@@ -149,8 +150,14 @@ impl Network for NodeNetwork {
     }
 }
 
-/// Times out before the endpoint does, because only a connector error tells the caller that its
-/// request was never sent.
-async fn with_connect_timeout<T>(dialling: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    tokio::time::timeout(CONNECT_TIMEOUT, dialling).await?
+async fn dial(address: &str) -> io::Result<TcpStream> {
+    let addresses = step("the name lookup", resolve::resolve(address)).await?;
+    step("connecting", resolve::connect(&addresses)).await
+}
+
+/// Limits one step of dialling. All steps together time out before the endpoint does, because only
+/// a connector error tells the caller that its request was never sent.
+async fn step<T>(what: &str, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, format!("{what} timed out"));
+    tokio::time::timeout(CONNECT_TIMEOUT, step).await.map_err(timed_out)?
 }

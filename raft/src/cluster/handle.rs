@@ -204,6 +204,12 @@ impl Cluster {
         self.inner.running().and_then(|running| running.clocks.status())
     }
 
+    /// Returns the round-trip time to the farthest voter. It is zero until one has answered, and
+    /// at most a second.
+    pub fn round_trip(&self) -> Duration {
+        self.inner.running().map(|running| running.clocks.round_trip()).unwrap_or_default()
+    }
+
     /// Returns whether this node is the only member, in which case no peer request is legitimate.
     pub fn is_sole_member(&self) -> bool {
         self.inner.running().is_some_and(|running| running.is_sole_member())

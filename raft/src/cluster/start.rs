@@ -25,6 +25,7 @@ use crate::network::Network;
 use crate::options::Options;
 use crate::read::barrier;
 use crate::rpc::addresses::Addresses;
+use crate::rpc::breaks::Breaks;
 use crate::rpc::channels::Channels;
 use crate::rpc::client::Dialer;
 use crate::rpc::laggards::Laggards;
@@ -197,10 +198,11 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
     let apply = Arc::new(ApplyState::new(inner.machine.clone(), blocking.clone()));
     let addresses = Addresses::new(inner.options.peers.clone());
     let freshness = Arc::new(Freshness::new(inner.identity.lock().is_new()));
-    let (laggards, stalls) = (Laggards::default(), Stalls::default());
+    let (laggards, stalls, breaks) = (Laggards::default(), Stalls::default(), Breaks::default());
     let dialer = Dialer {
         laggards: laggards.clone(),
         stalls: stalls.clone(),
+        breaks: breaks.clone(),
         freshness: freshness.clone(),
         diverged: inner.diverged.clone(),
         candidacy: Arc::default(),
@@ -245,6 +247,8 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         changes: tokio::sync::Mutex::new(()),
         clocks: Clocks::new(inner.clock.clone()),
         stalls,
+        breaks,
+        was_polled: AtomicBool::new(false),
         tenure,
         freshness,
         reported_membership: Mutex::default(),

@@ -123,7 +123,7 @@ async fn round(inner: &Inner, grace_over: bool) -> Result<Step, String> {
                 "waiting for {silent}, which may already belong to a cluster: start them, or leave them out of the peers until they are set up"
             ));
         }
-        return Err(format!("waiting for {silent} to form the cluster"));
+        return Err(format!("waiting for {silent} to form the cluster; not reached: {}", reasons.join(", ")));
     }
     form(inner, &names, &answers).await
 }

@@ -15,8 +15,8 @@ use crate::state::inner::Inner;
 use crate::state::running::Running;
 use crate::types::Member;
 
-/// The timeout of a single request.
-pub(super) const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout of a single request. The first one takes three round trips, for TCP and TLS.
+pub(super) const ASK_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Returns the address of the leader that most `replies` name, or the first such. A leader that is
 /// cut off from its quorum still names itself, and can commit nothing.

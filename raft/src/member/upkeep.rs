@@ -104,6 +104,9 @@ async fn is_adrift(running: &Running) -> bool {
 impl Inner {
     async fn lead(&self, running: &Running, state: &mut LeaderState) -> Result<(), String> {
         let metrics = running.metrics();
+        if state.led_since.is_none() {
+            tracing::info!(term = metrics.current_term, "this node is the leader");
+        }
         let led = state.led_since.get_or_insert_with(Instant::now).elapsed();
         state.silence.update(&metrics, &running.stalls, led);
         let membership = metrics.membership_config.membership();

@@ -25,6 +25,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use super::addresses::Addresses;
+use super::breaks::Breaks;
 use super::channels::{Channels, Purpose};
 use super::envelope::Envelope;
 use super::laggards::Laggards;
@@ -55,6 +56,7 @@ pub(crate) struct Dialer {
     pub addresses: Addresses,
     pub laggards: Laggards,
     pub stalls: Stalls,
+    pub breaks: Breaks,
     pub cluster_id: [u8; 16],
     pub me: u64,
     pub blocking: BlockingCalls,
@@ -205,15 +207,22 @@ impl NetStreamAppend<TC> for Connection {
             let (requests, call) = tied_to_call(until_large(requests));
             let requests = self.envelope.wrap(requests);
             let append = |mut client: RaftClient<Channel>| async move { client.append(requests).await };
-            let responses = self.call(self.purpose, SETUP_TIMEOUT, append).await?.into_inner();
-            let (Dialer { stalls, laggards, .. }, id) = (&self.dialer, self.envelope.to);
+            let (Dialer { stalls, laggards, breaks, .. }, id) = (&self.dialer, self.envelope.to);
+            let carries_entries = self.purpose == Purpose::Append;
+            let broke = move |error| {
+                if carries_entries {
+                    breaks.record(id);
+                }
+                error
+            };
+            let responses = self.call(self.purpose, SETUP_TIMEOUT, append).await.map_err(broke)?.into_inner();
             let mut responses = responses.map(move |response| {
                 let _lives_as_long_as_the_responses = &call;
-                let response = response.map_err(|s| unreachable_peer(&s))?;
+                let response = response.map_err(|s| broke(unreachable_peer(&s)))?;
                 stalls.record(id, Duration::from_millis(response.stall_ms.into()));
                 codec::append_result_from_wire(response).map_err(|e| invalid_response(&e))
             });
-            if self.purpose != Purpose::Append {
+            if !carries_entries {
                 return Ok(Box::pin(responses) as BoxStream<'s, _>);
             }
             let mut abandoned = Box::pin(laggards.abandoned(id).fuse());

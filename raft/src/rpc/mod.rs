@@ -1,9 +1,10 @@
 //! Sends openraft's messages over gRPC. `service` receives them.
 //!
-//! Read `envelope`, `channels`, `addresses`, `laggards` and `stalls`, then `client` and
+//! Read `envelope`, `channels`, `addresses`, `laggards`, `stalls` and `breaks`, then `client` and
 //! `snapshot_send`.
 
 pub(crate) mod addresses;
+pub(crate) mod breaks;
 pub(crate) mod channels;
 pub(crate) mod client;
 pub(crate) mod envelope;

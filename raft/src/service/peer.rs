@@ -2,6 +2,7 @@
 //! changes.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bindery_proto::raft as wire;
 use bindery_proto::raft::peer_server::Peer as PeerService;
@@ -90,6 +91,7 @@ impl PeerService for PeerServer {
 
     async fn clock(&self, request: Request<wire::Empty>) -> Result<Response<wire::VoterReply>, Status> {
         let (running, _) = self.inner.admit(&request)?;
+        running.was_polled.store(true, Ordering::Relaxed);
         let (vote, heard_ago) =
             if running.freshness.may_follow() { running.vote().await.unzip() } else { (None, None) };
         Ok(Response::new(wire::VoterReply {

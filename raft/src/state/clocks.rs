@@ -2,10 +2,12 @@
 //!
 //! A leader's timestamps are stored permanently, so a node whose clock disagrees with the majority
 //! must not stamp commands. The same poll (`tasks::clocks`) also collects the voters' disk space
-//! status.
+//! status, and measures how far away they are.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -13,6 +15,8 @@ use crate::clock::Clock;
 
 /// The maximum distance of a correct clock from the median.
 const MAX_SKEW_US: i64 = 5_000_000;
+/// The shortest of this many round trips counts, because load only ever adds to one.
+const ROUND_TRIPS_KEPT: usize = 5;
 
 /// How this node's clock compares with the voters' clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +72,7 @@ pub(crate) struct Clocks {
     clock: Arc<dyn Clock>,
     last: Mutex<Option<Comparison>>,
     short_of_room: AtomicBool,
+    round_trips: Mutex<VecDeque<Duration>>,
 }
 
 /// Returns wall-clock time minus monotonic time, which changes when the wall clock is set.
@@ -83,12 +88,24 @@ fn within_skew(wall_offset_us: i64, other_us: i64) -> bool {
 
 impl Clocks {
     pub fn new(clock: Arc<dyn Clock>) -> Clocks {
-        Clocks { clock, last: Mutex::new(None), short_of_room: AtomicBool::new(false) }
+        Clocks { clock, last: Mutex::new(None), short_of_room: AtomicBool::new(false), round_trips: Mutex::default() }
     }
 
     /// Replaces the latest comparison.
     pub fn record(&self, comparison: Comparison) {
         *self.last.lock() = Some(comparison);
+    }
+
+    /// Records how long the slowest answer of a poll took.
+    pub fn record_round_trip(&self, round_trip: Duration) {
+        let mut kept = self.round_trips.lock();
+        kept.truncate(ROUND_TRIPS_KEPT - 1);
+        kept.push_front(round_trip);
+    }
+
+    /// Returns the round-trip time to the farthest voter that has answered lately.
+    pub fn round_trip(&self) -> Duration {
+        self.round_trips.lock().iter().min().copied().unwrap_or_default()
     }
 
     /// Stores the disk space status and returns the previous one.

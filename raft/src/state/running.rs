@@ -21,6 +21,7 @@ use crate::error::BarrierError;
 use crate::freshness::Freshness;
 use crate::log::LogStore;
 use crate::metrics::Metrics;
+use crate::rpc::breaks::Breaks;
 use crate::rpc::envelope::Envelope;
 use crate::rpc::stalls::Stalls;
 use crate::types::{StoredMembership, TC, Vote};
@@ -48,6 +49,9 @@ pub(crate) struct Running {
     pub changes: Mutex<()>,
     pub clocks: Clocks,
     pub stalls: Stalls,
+    pub breaks: Breaks,
+    /// Set whenever another node polls this one's clock, as each does every second or two.
+    pub was_polled: AtomicBool,
     pub tenure: Arc<Tenure>,
     pub freshness: Arc<Freshness>,
     /// The newest membership that the last survey found. This node's log may not have it yet.

@@ -23,6 +23,7 @@ pub(crate) struct Answer {
     pub id: u64,
     /// How far the voter's clock is ahead of this node's.
     pub ahead_us: i64,
+    pub round_trip: Duration,
     pub reply: wire::VoterReply,
 }
 
@@ -72,9 +73,10 @@ impl Inner {
         let (asked, asked_us) = (Instant::now(), self.clock.now_us());
         let call = client.clock(running.envelope(id).wrap(wire::Empty {}));
         let reply = tokio::time::timeout(ANSWER_TIMEOUT, call).await.ok()?.ok()?.into_inner();
-        let half_way_us = asked_us.saturating_add(u64::try_from(asked.elapsed().as_micros()).unwrap_or(u64::MAX) / 2);
+        let round_trip = asked.elapsed();
+        let half_way_us = asked_us.saturating_add(u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX) / 2);
         // Both are below 2^63 until the year 294,000.
         let [theirs, ours] = [reply.now_us, half_way_us].map(|us| i64::try_from(us).unwrap_or(i64::MAX));
-        Some(Answer { id, ahead_us: theirs.saturating_sub(ours), reply })
+        Some(Answer { id, ahead_us: theirs.saturating_sub(ours), round_trip, reply })
     }
 }

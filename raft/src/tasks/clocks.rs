@@ -38,6 +38,9 @@ impl Inner {
         let metrics = running.metrics();
         let voters: Vec<u64> = metrics.membership_config.membership().voter_ids().collect();
         let answers: Vec<Answer> = self.ask_voters(running, Duration::ZERO).collect().await;
+        if let Some(slowest) = answers.iter().map(|answer| answer.round_trip).max() {
+            running.clocks.record_round_trip(slowest);
+        }
         let mut short: Vec<bool> = answers.iter().map(|answer| answer.reply.short_of_room).collect();
         let mut ahead_us: Vec<(u64, i64)> = answers.iter().map(|answer| (answer.id, answer.ahead_us)).collect();
         if voters.contains(&running.id) {

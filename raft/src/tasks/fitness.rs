@@ -1,5 +1,5 @@
 //! Keeps an unfit node from leading. A node is unfit if its clock is off, its state machine is
-//! incomplete or has diverged, or its disk slows down the cluster.
+//! incomplete or has diverged, its disk slows down the cluster, or the others cannot call it.
 //!
 //! A failed disk aborts the process. A slow disk is detected by comparison: most other voters have
 //! long had entries that are still not durable here. If all disks are slow, the leader stays,
@@ -8,10 +8,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Duration, Instant};
 
-use crate::metrics::{Metrics, leader_id, matched_index};
+use crate::metrics::{Metrics, hears_successors, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 
@@ -22,6 +21,25 @@ const LATE_POLLS: u32 = 8;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long an unfit node without a leader leaves the election to the others.
 const HEAD_START_US: u64 = 5_000_000;
+
+/// The leader counts as unreachable after this many polls (five seconds) without a call.
+const UNCALLED_POLLS: u32 = 20;
+/// It then waits this many (a minute) before it tries again. The others may be unable to elect one
+/// of themselves, and each attempt stops writes for an election.
+const UNCALLED_RETRY_POLLS: u32 = 240;
+
+/// Counts the polls in which the other voters have answered heartbeats, but none has called. A
+/// firewall that blocks only incoming connections does that, and no follower can forward a write.
+#[derive(Default)]
+struct Uncalled(u32);
+
+impl Uncalled {
+    /// Returns whether to hand over now.
+    fn poll(&mut self, was_called: bool, are_heard: bool) -> bool {
+        self.0 = if was_called { 0 } else { self.0.wrapping_add(are_heard.into()) };
+        are_heard && self.0 % UNCALLED_RETRY_POLLS == UNCALLED_POLLS
+    }
+}
 
 /// Detects that the local disk lags behind the followers' disks.
 #[derive(Default)]
@@ -54,22 +72,28 @@ fn majority_index(metrics: &Metrics, me: u64) -> Option<u64> {
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
     let (weak_inner, weak_running) = (Arc::downgrade(inner), Arc::downgrade(running));
     inner.spawn(async move {
-        let (mut disk, mut tried) = (DiskLag::default(), None::<Instant>);
+        let (mut disk, mut uncalled, mut tried) = (DiskLag::default(), Uncalled::default(), None::<Instant>);
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let (Some(inner), Some(running)) = (weak_inner.upgrade(), weak_running.upgrade()) else { return };
             running.raft.runtime_config().elect(inner.may_campaign(&running));
-            let (leads, end, most) = {
-                let metrics = running.raft.metrics();
-                let metrics = metrics.borrow_watched();
-                (leader_id(&metrics) == Some(running.id), metrics.last_log_index, majority_index(&metrics, running.id))
-            };
-            if !leads {
+            let (metrics, was_polled) = (running.metrics(), running.was_polled.swap(false, Ordering::Relaxed));
+            if leader_id(&metrics) != Some(running.id) {
                 disk = DiskLag::default();
+                // Otherwise the count goes on if this node is elected again.
+                if was_polled {
+                    uncalled = Uncalled::default();
+                }
                 continue;
             }
-            let late = disk.poll(end, running.log.durable_index(), most);
-            let Some(why) = inner.reason_to_hand_over(&running, late) else { continue };
+            let late =
+                disk.poll(metrics.last_log_index, running.log.durable_index(), majority_index(&metrics, running.id));
+            let is_unreachable =
+                uncalled.poll(was_polled, hears_successors(&metrics, running.contact_timeout(), |_| true));
+            let why = inner.reason_to_hand_over(&running, late);
+            let Some(why) = why.or(is_unreachable.then_some("no node can call this one; check its firewall")) else {
+                continue;
+            };
             if tried.is_some_and(|at| at.elapsed() < RETRY_INTERVAL) {
                 continue;
             }
@@ -123,6 +147,14 @@ mod tests {
         }
         assert_eq!(late.iter().position(|late| *late), Some(10));
         assert!(!disk.poll(Some(2_000), Some(1_900), Some(2_000)), "it has caught up");
+    }
+
+    #[test]
+    fn an_uncalled_leader_tries_to_hand_over_once_a_minute() {
+        let mut uncalled = Uncalled::default();
+        assert!((0..500).all(|poll| !uncalled.poll(poll % 8 == 0, true)));
+        assert!(!uncalled.poll(true, true) && (0..500).all(|_| !uncalled.poll(false, false)));
+        assert_eq!((1..=500).filter(|_| uncalled.poll(false, true)).collect::<Vec<_>>(), [20, 260, 500]);
     }
 
     #[test]

@@ -60,6 +60,20 @@ fn proxied(extra: &str) -> (ProcessCluster, Vec<Proxy>) {
 }
 
 #[test]
+fn a_distant_follower_waits_for_the_leader_before_it_reads() {
+    let (cluster, proxies) = proxied("");
+    let at = cluster.leader();
+    let follower = &cluster.nodes[(at + 1) % 3];
+    proxies[at].delay(220);
+    let unconfirmed = || {
+        let before = metric(follower, "bindery_unconfirmed_reads_total");
+        assert_eq!(found(follower, "(uid=u0)"), Some(1));
+        metric(follower, "bindery_unconfirmed_reads_total") - before
+    };
+    eventually(follower, |_| unconfirmed() == 0.0);
+}
+
+#[test]
 fn a_slow_follower_gets_a_snapshot_instead_of_pinning_the_log() {
     let (cluster, proxies) = proxied(SHORT_LOG);
     let at = cluster.leader();

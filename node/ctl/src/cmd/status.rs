@@ -197,7 +197,7 @@ fn headline(printed: &Printed<'_>) -> String {
     let nodes = printed.nodes.len();
     let leader = match printed.leader {
         Some(leader) => format!("{leader} is the leader in term {}", printed.term),
-        None => "no leader: writes are blocked".to_owned(),
+        None => format!("no leader: writes are blocked on {}", printed.answered_by),
     };
     let changing = if printed.changing { ", membership is changing" } else { "" };
     match printed.cluster_id {

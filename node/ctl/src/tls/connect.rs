@@ -63,7 +63,16 @@ impl ClientTls {
         address: &str,
         accept: impl FnOnce(&Identity) -> Result<(), String>,
     ) -> io::Result<TlsStream<TcpStream>> {
-        let stream = resolve::connect(&resolve::resolve(address).await?).await?;
+        self.secure(resolve::connect(&resolve::resolve(address).await?).await?, address, accept).await
+    }
+
+    /// Works like [`ClientTls::connect`], on a `stream` that is already connected to `address`.
+    pub async fn secure(
+        &self,
+        stream: TcpStream,
+        address: &str,
+        accept: impl FnOnce(&Identity) -> Result<(), String>,
+    ) -> io::Result<TlsStream<TcpStream>> {
         let name = ServerName::try_from(ANY_NODE).expect("a valid DNS name");
         let stream = self.connector.connect(name, stream).await?;
         let refused = |why: String| io::Error::new(io::ErrorKind::PermissionDenied, format!("{address}: {why}"));

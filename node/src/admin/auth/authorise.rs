@@ -11,7 +11,6 @@ use tonic::metadata::MetadataMap;
 
 use super::incoming::Caller;
 use crate::admin::shared::AdminParts;
-use crate::limits;
 use crate::password::throttle::{Account, source_of};
 use crate::password::{Attempt, LastLogin, LoginError, Passwords};
 
@@ -153,7 +152,7 @@ pub async fn authorise(
     if let Some(certificate) = caller.and_then(|caller| caller.certificate.as_ref()) {
         // A revocation takes effect as soon as any node has acknowledged it, so wait for the read
         // barrier. Without a quorum, fall back to the local list.
-        let deadline = tokio::time::Instant::now() + limits::PREFER_BARRIER;
+        let deadline = tokio::time::Instant::now() + parts.reads.prefer_timeout();
         let _ = parts.cluster.read(deadline, || (parts.directory.view().applied_index(), ())).await;
         parts.network.revocations.check(certificate).map_err(Status::permission_denied)?;
     }

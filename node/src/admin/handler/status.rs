@@ -21,8 +21,9 @@ use crate::observe::readiness::{DISK_HANGS, LOW_ON_SPACE, read_obstacles};
 use crate::replica::{clock, last_backup, repair, seed};
 use crate::tls::InUse;
 
-/// A node that does not answer within this time is shown as unreachable.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that does not answer within this time is shown as unreachable. A report takes three
+/// round trips, for TCP and TLS.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Nodes answer at different moments, so a change of leader can look like two leaders. It is over
 /// after this time.
 const HANDOVER_WAIT: Duration = Duration::from_millis(500);

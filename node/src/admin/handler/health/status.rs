@@ -62,6 +62,13 @@ fn leader(status: &StatusReply) -> HealthFinding {
     if !status.leader.is_empty() {
         return ok("leader", "", format!("{} leads in term {}", status.leader, status.term));
     }
+    if let [leader] = leaders(status)[..]
+        && leader != status.answered_by
+    {
+        let what = format!("{} does not hear {leader}, which acts as the leader", status.answered_by);
+        let remedy = "check the network and the firewalls between them, and whether that node reaches a majority";
+        return finding("leader", "", HealthLevel::Critical, what, remedy);
+    }
     let what = "there is no leader: writes fail, reads show the last applied state".to_owned();
     let voters = status.nodes.iter().filter(|node| node.voter);
     let emptied = voters.clone().filter(|node| node.reachable && node.id.is_none()).count();
@@ -125,7 +132,8 @@ fn members(status: &StatusReply) -> HealthFinding {
     } else if up * 2 > all {
         "restart it soon: if one more node fails, nothing can be written"
     } else {
-        "restart them: nothing can be written until a majority of the voters is up"
+        "restart them: nothing can be written until a majority of the voters is up; if they run, this node is cut off, \
+         so ask one of them and check the network"
     };
     finding("members", "", if spare { HealthLevel::Warning } else { HealthLevel::Critical }, what, remedy)
 }
@@ -453,6 +461,13 @@ mod tests {
             status.nodes.iter_mut().take(with_data).for_each(|node| node.id = Some(1));
             assert_eq!(leader(&status).remedy.contains("bindery recover"), needs_recovery);
         }
+    }
+
+    #[test]
+    fn a_node_that_cannot_hear_the_leader_blames_the_network() {
+        let mut status = StatusReply { leader: String::new(), answered_by: "c".into(), ..healthy() };
+        status.nodes[0].role = Role::Leader.into();
+        assert!(leader(&status).what.starts_with("c does not hear a") && leader(&status).remedy.contains("firewalls"));
     }
 
     #[test]
