@@ -136,6 +136,9 @@ pub const STRICT_BARRIER: Duration = Duration::from_secs(5);
 /// The timeout of the read barrier for a `prefer` read. After one timeout, such reads use the
 /// local state without waiting until the quorum is back.
 pub const PREFER_BARRIER: Duration = Duration::from_millis(200);
+/// Tree deletes whose rights are checked at once. Each reads its whole subtree on a blocking
+/// thread, and password hashes need the others.
+pub const SUBTREE_CHECKS: usize = 1;
 /// A node that confirms no read for this long logs it, and is not ready for writes. An election
 /// is over sooner.
 pub const CUT_OFF_AFTER: Duration = Duration::from_secs(3);

@@ -34,6 +34,7 @@ use super::handler::{
 use super::shared::Shared;
 use super::snapshot::{self, Messages};
 use super::{audit, convert, load};
+use crate::host::time::now_s;
 use crate::replica::last_backup;
 use crate::replica::write::Written;
 
@@ -319,7 +320,7 @@ impl admin_server::Admin for AdminService {
     }
 
     async fn confirm_backup(&self, _: Request<ConfirmBackupRequest>) -> Result<Response<ConfirmBackupReply>, Status> {
-        self.write(last_backup::confirm(status::now_s()).map_err(convert::of_refusal)?).await?;
+        self.write(last_backup::confirm(now_s()).map_err(convert::of_refusal)?).await?;
         Ok(Response::new(ConfirmBackupReply {}))
     }
 
@@ -396,7 +397,7 @@ impl admin_server::Admin for AdminService {
         let passes_through = self.shared.parts.config.pass_through.is_some();
         let of_contents = self.blocking(move || Ok(health::of_contents(&view, passes_through))).await?;
         let status = status::gather(&self.shared, StatusRequest { local: false, activity: true }).await;
-        let mut findings = health::of_status(&status, false, status::now_s());
+        let mut findings = health::of_status(&status, false, now_s());
         findings.extend(of_contents);
         Ok(Response::new(CheckHealthReply { findings }))
     }

@@ -9,6 +9,7 @@
 //!   low-priority threads, `runtime` configures the runtimes, `prefetch` fills the caches, `queue`
 //!   orders costly work, and `process` reports usage.
 //! * The log: `repeats` limits the rate of a line.
+//! * The clock: `time` reads it.
 
 pub mod background;
 pub mod client_threads;
@@ -25,5 +26,6 @@ pub mod relay;
 pub mod repeats;
 pub mod runtime;
 pub mod secrets;
+pub mod time;
 pub mod units;
 pub mod work_folder;

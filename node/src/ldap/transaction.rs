@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use bindery_directory::Identity;
 use bindery_directory::command::{Add, COMMAND_BYTES_MAX, Command, ENTRIES_MAX, Operation};
-use bindery_model::dn::{Dn, Rdn};
+use bindery_model::dn::Dn;
 use bindery_model::schema::Schema;
 use prost::Message;
 
@@ -115,10 +115,7 @@ impl Transaction {
                 }
                 Some(Operation::ModifyDn(rename)) => {
                     let before = || {
-                        let old = Dn::parse(&rename.dn).ok()?;
-                        let parent =
-                            rename.new_superior.as_ref().map_or_else(|| old.parent(), |dn| Dn::parse(dn).ok())?;
-                        let new = parent.child(Rdn::parse(&rename.new_rdn).ok()?).ok()?;
+                        let (old, new) = (Dn::parse(&rename.dn).ok()?, rename.new_dn()?);
                         let below =
                             norm(&name)?.is_under(&norm(&new)?).then(|| name.rdns().len() - new.rdns().len())?;
                         Dn::new([&name.rdns()[..below], old.rdns()].concat()).ok()

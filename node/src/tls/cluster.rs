@@ -14,7 +14,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::reload::Reloading;
 use super::revocation::serial_of;
-use super::validity::{Validity, now_s};
+use super::validity::Validity;
 use crate::config::tls::ClusterTlsFiles;
 use crate::host::secrets;
 
@@ -109,8 +109,7 @@ fn make(files: &ClusterTlsFiles, name: &str, old: Option<&State>) -> Result<Stat
     let authorities = Authorities::read(&files.ca)?;
     let pair = KeyPair::read(&files.cert, &files.key)?;
     let of_certificate = |why: String| TlsError::new(&files.cert, why);
-    let validity = Validity::of(&pair.chain).and_then(|new| new.require_no_worse(old.map(|old| old.validity), now_s()));
-    let validity = validity.map_err(of_certificate)?;
+    let validity = Validity::of_next(&pair.chain, old.map(|old| old.validity)).map_err(of_certificate)?;
     if let Some(warning) = secrets::exposure(&files.key, "the private key") {
         tracing::warn!("cluster.tls.key: {warning}");
     }

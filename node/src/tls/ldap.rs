@@ -14,7 +14,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::channel::{self, Channel};
 use super::reload::Reloading;
-use super::validity::{Validity, now_s};
+use super::validity::Validity;
 use crate::config::tls::LdapTlsFiles;
 use crate::host::secrets;
 
@@ -57,8 +57,8 @@ impl LdapTls {
 
 fn make(files: &LdapTlsFiles, old: Option<&State>) -> Result<State, TlsError> {
     let pair = KeyPair::read(&files.cert, &files.key)?;
-    let validity = Validity::of(&pair.chain).and_then(|new| new.require_no_worse(old.map(|old| old.validity), now_s()));
-    let validity = validity.map_err(|why| TlsError::new(&files.cert, why))?;
+    let validity =
+        Validity::of_next(&pair.chain, old.map(|old| old.validity)).map_err(|why| TlsError::new(&files.cert, why))?;
     if let Some(warning) = secrets::exposure(&files.key, "the private key") {
         tracing::warn!("ldap.tls.key: {warning}");
     }

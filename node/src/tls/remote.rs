@@ -9,7 +9,7 @@ use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVe
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
-use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use tokio_rustls::rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use super::validity::Validity;
 
@@ -41,7 +41,13 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if !self.listed.contains(own) {
-            return self.usual.verify_server_cert(own, intermediates, name, ocsp_response, now);
+            let verified = self.usual.verify_server_cert(own, intermediates, name, ocsp_response, now);
+            return verified.map_err(|error| match error {
+                Error::InvalidCertificate(CertificateError::Other(why)) => {
+                    Error::General(format!("invalid peer certificate: {why}; a self-signed one must be in the file ca"))
+                }
+                other => other,
+            });
         }
         verify_server_name(&ParsedCertificate::try_from(own)?, name)?;
         match Validity::of(std::slice::from_ref(own)).map_err(Error::General)?.fault(now.as_secs() as i64) {

@@ -1,9 +1,9 @@
 //! Finds the faults of a certificate for which every careful client refuses it.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+use crate::host::time::now_s;
 
 /// When, and for what, a certificate is valid. All times are Unix times.
 #[derive(Debug, Clone, Copy)]
@@ -13,10 +13,6 @@ pub struct Validity {
     /// Only the direct issuer counts. Clients find their own way around an expired one above it.
     issuer_expires_s: Option<i64>,
     is_for_servers: bool,
-}
-
-pub fn now_s() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64)
 }
 
 impl Validity {
@@ -47,9 +43,13 @@ impl Validity {
         })
     }
 
-    /// Fails if clients would refuse this certificate, but accept the one that is `in_use`. A node
-    /// starts with any, because some of its clients need none.
-    pub fn require_no_worse(self, in_use: Option<Validity>, now_s: i64) -> Result<Validity, String> {
+    /// Reads `chain`, and fails if clients would refuse it but accept the one that is `in_use`. A
+    /// node starts with any, because some of its clients need none.
+    pub fn of_next(chain: &[CertificateDer<'_>], in_use: Option<Validity>) -> Result<Validity, String> {
+        Validity::of(chain)?.require_no_worse(in_use, now_s().cast_signed())
+    }
+
+    fn require_no_worse(self, in_use: Option<Validity>, now_s: i64) -> Result<Validity, String> {
         match self.fault(now_s) {
             Some(why) if in_use.is_some_and(|old| old.fault(now_s).is_none()) => Err(why.to_owned()),
             _ => Ok(self),

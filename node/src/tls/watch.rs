@@ -7,7 +7,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use super::certificates::{Certificates, InUse};
-use super::validity::now_s;
+use crate::host::time::now_s;
 
 /// How often the files are checked. SIGHUP triggers an immediate check.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -69,7 +69,7 @@ fn log_refresh(purpose: &str, last_error: Option<String>, refreshed: Result<bool
 }
 
 fn warn_about_expiry(certificates: &Certificates) {
-    let now_s = now_s();
+    let now_s = now_s().cast_signed();
     for InUse { purpose, validity, .. } in certificates.in_use() {
         let left_s = validity.expires_s - now_s;
         if left_s <= 0 {

@@ -29,8 +29,8 @@ struct Standstill {
     broken: BTreeSet<u64>,
 }
 
-/// Returns whether the entries fail to reach voters that could replace this leader. A slow link or
-/// disk breaks no stream, and the next leader would do no better.
+/// Returns whether the entries fail to reach voters that could replace this leader. A slow disk
+/// does not count. A slow link does only if keepalive ends the stream, which then starts over.
 fn is_stuck(running: &Running, standstill: &mut Option<Standstill>) -> bool {
     let (metrics, age, broken) = (running.metrics(), running.contact_timeout(), running.breaks.take());
     let committed = metrics.local_committed.map(|id| id.index);
@@ -49,15 +49,16 @@ fn is_stuck(running: &Running, standstill: &mut Option<Standstill>) -> bool {
     still.since.elapsed() >= STUCK_TIMEOUTS * age && hears_successors(&metrics, age, is_cut_off)
 }
 
-/// Sends no heartbeats until another node leads, or should have been elected.
+/// Sends no heartbeats until another node leads or should have been elected, or commits resume.
 async fn make_way(running: &Running) {
     tracing::warn!(
         "the other voters answer heartbeats, but the entries do not reach them, so this leader makes way for another; \
-         check the network's MTU"
+         check the network's MTU and bandwidth"
     );
     running.raft.runtime_config().heartbeat(false);
     let end = Instant::now() + PAUSE_TIMEOUTS * running.contact_timeout();
-    while running.leader() == Leader::Me && Instant::now() < end {
+    let committed = running.metrics().local_committed;
+    while running.leader() == Leader::Me && Instant::now() < end && running.metrics().local_committed == committed {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

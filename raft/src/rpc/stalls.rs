@@ -1,7 +1,7 @@
 //! What the followers report about their disks.
 //!
 //! A follower answers heartbeats even while its disk hangs. Each response therefore tells how long
-//! its log has been waiting. Only the status and warnings use that, and consensus does not.
+//! its log has been waiting. The status and `member::quiet` use that. Safety never depends on it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -68,6 +68,9 @@ fn adding_a_password_again_keeps_one_hash_of_it() {
     }
     assert_eq!(values(&mut admin(node), &dn("u0"), "userPassword").len(), 2);
     assert_eq!([bind(node, "u0", "secret"), bind(node, "u0", "second")], [0, 0]);
+    // Under a policy, it would count as a new password and lift a lockout.
+    set_policy(node, "pwdLockout: TRUE\n");
+    admin(node).modify(&dn("u0"), &[(Add, "userPassword", &["secret"])]).unwrap().is(19);
 }
 
 #[test]

@@ -172,6 +172,8 @@ fn a_client_may_update_the_references_to_a_name_that_it_has_just_changed() {
         }
         assert_eq!(code(&mut client, Add, attribute, &other), 20);
     }
+    client.modify_dn(&dn("new"), "uid=u1", true, None).unwrap().is(68);
+    assert_eq!(code(&mut client, Add, "memberUid", "u1"), 20);
     client.delete(&dn("new")).unwrap().ok();
     assert_eq!(code(&mut client, Delete, "memberUid", "new"), 0);
     assert_eq!(values(&mut client, &group, "memberUid"), ["u1"]);

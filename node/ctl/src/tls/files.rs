@@ -125,7 +125,7 @@ impl KeyPair {
         let mut chain: Vec<_> =
             found.iter().filter_map(|der| Some((X509Certificate::from_der(der).ok()?.1, der))).collect();
         // A renewal may have been appended to the certificate that it replaces.
-        chain.sort_by_key(|(parsed, _)| (!parsed.validity().is_valid(), Reverse(parsed.validity().not_after)));
+        chain.sort_by_key(|(parsed, _)| (!parsed.validity().is_valid(), Reverse(parsed.validity().not_before)));
         let Some(own) = chain.iter().position(|(parsed, _)| parsed.public_key().raw == &public[..]) else {
             return Err(TlsError::new(
                 path,

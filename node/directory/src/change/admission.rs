@@ -5,6 +5,7 @@
 
 use crate::access::check_delegations;
 use crate::access::{Identity, Rights, no_access};
+use crate::command::PROTOCOL_LEVEL;
 use crate::error::{OpError, OpErrorKind};
 use crate::search::walk::Walk;
 use crate::settings::ATTRIBUTE_OPTIONS;
@@ -12,6 +13,7 @@ use crate::state::view::ReadView;
 use crate::tree::description::attribute_type;
 use crate::tree::dit::{self, Resolved};
 use crate::tree::name::Name;
+use crate::tree::tables::ROOT_ID;
 use bindery_model::dn::NormDn;
 use bindery_model::entry::AttributeDescription;
 
@@ -79,7 +81,13 @@ pub fn check_subtree(view: &ReadView, identity: &Identity, dn: &str) -> Result<(
     // Apply refuses these at once, and decides what the client may learn.
     let Some(top) = view.id_of(&Name::parse(dn, view.schema())?.norm)? else { return Ok(()) };
     let on_top = asker.on_id(top)?;
-    if !on_top.discloses_entry() || !on_top.entry.has(Rights::DELETE) {
+    let parent = dit::parent_record(&view.store, top)?.map_or(ROOT_ID, |record| record.parent);
+    let may_begin = view.feature_level() >= PROTOCOL_LEVEL
+        && on_top.discloses_entry()
+        && on_top.entry.has(Rights::DELETE)
+        && parent != ROOT_ID
+        && asker.on_id(parent)?.children.has(Rights::DELETE);
+    if !may_begin {
         return Ok(());
     }
     let (mut walk, mut id) = (Walk::new(view.clone(), dn)?, top);

@@ -4,8 +4,7 @@
 //! a refusal would make it give up the rest of its edit.
 
 use super::op::modify::ModifyRequest;
-use super::op::modify_dn::ModifyDnRequest;
-use crate::command::{ChangeKind, PROTOCOL_LEVEL};
+use crate::command::{ChangeKind, Command, ModifyDn, Operation, PROTOCOL_LEVEL};
 use crate::groups::Link;
 use crate::state::view::ReadView;
 use bindery_model::dn::{Dn, NormDn, Rdn};
@@ -19,21 +18,13 @@ pub struct Vacated {
 }
 
 impl Vacated {
-    /// Describes the deletion of `dn`.
-    pub fn deleted(dn: &str) -> Vacated {
-        Vacated { old: dn.to_owned(), new: None }
-    }
-
-    /// Describes a rename.
-    pub fn renamed(request: &ModifyDnRequest) -> Vacated {
-        let new = || {
-            let parent = match &request.new_superior {
-                Some(dn) => Dn::parse(dn).ok()?,
-                None => Dn::parse(&request.dn).ok()?.parent()?,
-            };
-            parent.child(Rdn::parse(&request.new_rdn).ok()?).ok()
-        };
-        Vacated { old: request.dn.clone(), new: new() }
+    /// Returns the name that `command` gives up if it succeeds.
+    pub fn by(command: &Command) -> Option<Vacated> {
+        match command.operation.as_ref()? {
+            Operation::Delete(delete) => Some(Vacated { old: delete.dn.clone(), new: None }),
+            Operation::ModifyDn(rename) => Some(Vacated { old: rename.dn.clone(), new: rename.new_dn() }),
+            _ => None,
+        }
     }
 
     /// Returns whether `request` only deletes references to the old name, or adds some to the new.
@@ -52,6 +43,17 @@ impl Vacated {
                 };
                 name.is_some_and(|name| refers_to(value, reference.link, &name, schema))
             })
+    }
+}
+
+impl ModifyDn {
+    /// Returns the DN that the entry gets, or `None` if the request is malformed.
+    pub fn new_dn(&self) -> Option<Dn> {
+        let parent = match &self.new_superior {
+            Some(dn) => Dn::parse(dn).ok()?,
+            None => Dn::parse(&self.dn).ok()?.parent()?,
+        };
+        parent.child(Rdn::parse(&self.new_rdn).ok()?).ok()
     }
 }
 

@@ -1,6 +1,6 @@
 //! `GetStatus`: combines this node's status with the reports of the other members.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bindery_ctl::tls::speaks_tls;
 use bindery_directory::command::FEATURE_LEVEL;
@@ -14,6 +14,7 @@ use futures_util::future::join_all;
 use super::health;
 use crate::admin::convert;
 use crate::admin::shared::Shared;
+use crate::host::time::now_s;
 use crate::host::{disk, process};
 use crate::observe::activity;
 use crate::observe::activity::operations::OperationTotals;
@@ -143,11 +144,6 @@ pub async fn cluster(shared: &Shared, request: StatusRequest) -> StatusReply {
 /// See [`clock::time_ahead`].
 pub fn time_ahead(shared: &Shared) -> Option<Duration> {
     clock::time_ahead(&shared.parts.cluster, &shared.parts.directory, &*shared.parts.clock)
-}
-
-/// Returns this node's Unix time in seconds.
-pub fn now_s() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 /// Returns the status of the cluster, without health warnings. Queries the other members unless

@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bindery_ctl::output;
 use bindery_ctl::tls::{Identity, certificates, expiry_unix_s};
@@ -10,6 +9,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use crate::host::time::now_s;
 use crate::tls::revocation::serial_of;
 
 pub const DAY_S: i64 = 24 * 3600;
@@ -25,8 +25,7 @@ pub struct Present {
 
 impl Present {
     pub fn days_left(&self) -> i64 {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
-        (self.expires_unix_s - now).div_euclid(DAY_S)
+        (self.expires_unix_s - now_s().cast_signed()).div_euclid(DAY_S)
     }
 }
 

@@ -1,6 +1,5 @@
 //! Modify DN (RFC 4511 4.9).
 
-use bindery_directory::Vacated;
 use bindery_directory::command::Command;
 use bindery_directory::op::modify_dn;
 use bindery_wire::ResultCode;
@@ -14,7 +13,7 @@ use crate::ldap::respond::Answer;
 
 /// Builds the command that renames an entry, or moves a subtree.
 pub fn modify_dn(
-    connection: &mut Connection,
+    connection: &Connection,
     request: &ModifyDnRequest<'_>,
     controls: &RequestControls,
 ) -> Result<Command, Answer> {
@@ -25,7 +24,6 @@ pub fn modify_dn(
     }
     let (view, request) = (connection.latest(), convert(request)?);
     password::check_name(connection, &view, &request.new_rdn)?;
-    connection.vacated = Some(Box::new(Vacated::renamed(&request)));
     Ok(modify_dn::prepare(&view, &connection.identity, request)?)
 }
 

@@ -260,6 +260,9 @@ async fn judge_steps(
 
 /// Makes a request that only adds passwords delete their present hashes first. A compare cannot
 /// find a clear password, so tools add it on every run. Logins would verify all the copies.
+///
+/// Only the administrator can add them without a limit, and only where no policy applies. For
+/// anybody else, this would be a way to try passwords.
 pub(super) async fn drop_repeated(
     connection: &Connection,
     view: &ReadView,
@@ -267,6 +270,10 @@ pub(super) async fn drop_repeated(
 ) -> Result<(), Answer> {
     let steps = || request.changes.iter().filter(|(_, name, _)| is_password(view, name));
     if !steps().all(|(kind, name, _)| *kind == ChangeKind::Add && name.eq_ignore_ascii_case("userPassword")) {
+        return Ok(());
+    }
+    let account = view.bind_target(&request.dn)?.and_then(|target| target.account);
+    if connection.identity != Identity::Admin || account.is_some_and(|account| account.policy_id.is_some()) {
         return Ok(());
     }
     let added: Vec<&[u8]> = steps().flat_map(|(.., values)| values).filter_map(|own| password::clear_of(own)).collect();

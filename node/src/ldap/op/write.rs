@@ -1,7 +1,7 @@
 //! The last step of every write operation: replicates the command and returns the outcome.
 
 use bindery_directory::command::{Command, Operation, ReadEntry, WriteControls};
-use bindery_directory::{PROTOCOL_LEVEL, ReadView};
+use bindery_directory::{PROTOCOL_LEVEL, ReadView, Vacated};
 use bindery_model::entry_codec::put_partial_attribute;
 use bindery_wire::ResultCode;
 use bindery_wire::control::read_entry;
@@ -25,7 +25,9 @@ pub fn complete(connection: &mut Connection, command: Command, controls: &Reques
     let rare = controls.rare();
     let mut command = sign(connection, command.asserting(rare.assertion.as_ref()))?;
     if rare.write != WriteControls::default() {
-        (command.level, command.controls) = (PROTOCOL_LEVEL, Some(Box::new(rare.write.clone())));
+        let permissive = rare.write.permissive || command.controls.is_some_and(|own| own.permissive);
+        let controls = WriteControls { permissive, ..rare.write.clone() };
+        (command.level, command.controls) = (PROTOCOL_LEVEL, Some(Box::new(controls)));
     }
     Ok(command)
 }
@@ -77,7 +79,9 @@ async fn perform(
     let policy = policy_notice::subject(&command);
     // The assertion and the copy are about the entry as the first step finds it.
     let rest = rare.tree_delete.then(|| Command { assertion: None, controls: None, ..command.clone() });
+    let vacated = Vacated::by(&command).filter(|_| !rare.write.no_op).map(Box::new);
     let written = connection.server.writes.write(command).await?;
+    connection.vacated = vacated.or(connection.vacated.take());
     settle(connection, written.index, written.done.repair).await;
     let mut has_more = written.done.more && !rare.write.no_op;
     while let Some(step) = rest.as_ref().filter(|_| has_more) {
