@@ -52,7 +52,9 @@ pub use errands::{Errand, Errands};
 pub use error::{BarrierError, ChangeError, ProposeError, StartError};
 pub use files::{LogFile, LogFiles, OsFiles};
 pub use machine::{Applied, Body, Committed, Machine, MachineError, MembershipRecord, SnapshotSink, SnapshotSource};
-pub use network::{BULK_PING_TIMEOUT, CONNECT_TIMEOUT, ConnectError, Network, Sender, TcpNetwork, endpoint, server};
+pub use network::{
+    BULK_PING_TIMEOUT, CONNECT_TIMEOUT, ConnectError, KEEPALIVE, Network, Sender, TcpNetwork, endpoint, server,
+};
 pub use options::{CaughtUpHook, DiskHistory, FatalHandler, LogKind, LowSpaceCheck, Options, Peer};
 pub use position::{LogPosition, Stamp};
 pub use state::clocks::ClockStatus;

@@ -28,6 +28,13 @@ pub trait Network: Send + Sync + 'static {
     fn connect_for_bulk(&self, address: &str) -> Result<Channel, ConnectError> {
         self.connect(address)
     }
+
+    /// Works like [`Network::connect`], for log entries. They can be bulk data, but writes wait
+    /// for them. A real network should use [`BULK_PING_TIMEOUT`], and end a connection that has
+    /// delivered nothing for [`KEEPALIVE`].
+    fn connect_for_entries(&self, address: &str) -> Result<Channel, ConnectError> {
+        self.connect(address)
+    }
 }
 
 /// The authenticated name of the node that sent a request.

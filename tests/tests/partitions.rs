@@ -156,6 +156,19 @@ fn a_leader_whose_large_packets_are_dropped_makes_way() {
     });
 }
 
+#[test]
+fn a_large_write_passes_slow_links_without_an_election() {
+    apart("a_large_write_passes_slow_links_without_an_election", 3, |cluster| {
+        let leader = cluster.leader();
+        let mut client = Client::admin(cluster.nodes[leader].ldap).expect("a ready node");
+        client.add_suffix().expect("a connection").ok();
+        (0..3).filter(|node| *node != leader).for_each(|node| machines(&cluster).throttle(node, Some(1_000)));
+        let (term, large) = (status(&cluster, leader)["term"].clone(), "x".repeat(900_000));
+        client.modify(SUFFIX, &[(ChangeOperation::Replace, "description", &[&large])]).expect("a connection").ok();
+        assert_eq!(status(&cluster, leader)["term"], term, "{}", cluster.nodes[leader].output());
+    });
+}
+
 /// Repeats a write until it succeeds.
 fn write_through(cluster: &ProcessCluster, node: usize, description: &str) {
     let (began, mut client) = (Instant::now(), Client::admin(cluster.nodes[node].ldap).expect("a ready node"));

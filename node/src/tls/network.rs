@@ -2,10 +2,12 @@
 
 use std::io;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bindery_ctl::resolve;
-use bindery_raft::{BULK_PING_TIMEOUT, CONNECT_TIMEOUT, Cluster, ConnectError, Network, Peer, endpoint};
+use bindery_raft::{BULK_PING_TIMEOUT, CONNECT_TIMEOUT, Cluster, ConnectError, KEEPALIVE, Network, Peer, endpoint};
 use hyper_util::rt::TokioIo;
+use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -99,8 +101,8 @@ impl NodeNetwork {
         self.names.members()
     }
 
-    async fn dial_clear(self, address: String) -> io::Result<TokioIo<TcpStream>> {
-        let stream = dial(&address).await?;
+    async fn dial_clear(self, target: Target) -> io::Result<TokioIo<TcpStream>> {
+        let stream = target.dial().await?;
         if let Protection::SameUser = self.protection {
             local_user::require_own_server(&stream)?;
         }
@@ -110,10 +112,10 @@ impl NodeNetwork {
     async fn dial_tls(
         self,
         tls: Arc<ClusterTls>,
-        address: String,
+        target: Target,
     ) -> io::Result<TokioIo<Severable<TlsStream<TcpStream>>>> {
-        let (stream, names) = (dial(&address).await?, self.names.at(&address));
-        let stream = step("the TLS handshake", tls.secure(stream, &address, &names)).await?;
+        let (stream, names) = (target.dial().await?, self.names.at(&target.address));
+        let stream = step("the TLS handshake", tls.secure(stream, &target.address, &names)).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let presented = certificate.and_then(Presented::of).ok_or(io::ErrorKind::InvalidData)?;
         self.revocations.check(&presented).map_err(io::Error::other)?;
@@ -125,16 +127,16 @@ impl NodeNetwork {
         assert!(self.names.cluster.set(cluster).is_ok(), "a node is part of one cluster");
     }
 
-    fn channel(&self, endpoint: Endpoint, address: &str) -> Channel {
-        let (endpoint, network, address) =
-            (endpoint.connect_timeout(4 * CONNECT_TIMEOUT), self.clone(), address.to_owned());
+    fn channel(&self, endpoint: Endpoint, address: &str, undelivered_max: Option<Duration>) -> Channel {
+        let (endpoint, network) = (endpoint.connect_timeout(4 * CONNECT_TIMEOUT), self.clone());
+        let target = Target { address: address.to_owned(), undelivered_max };
         match self.protection.clone() {
             // The connector handles TLS, so that each reconnect uses the current certificate.
             Protection::Tls(tls) => endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-                network.clone().dial_tls(tls.clone(), address.clone())
+                network.clone().dial_tls(tls.clone(), target.clone())
             })),
             _ => endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-                network.clone().dial_clear(address.clone())
+                network.clone().dial_clear(target.clone())
             })),
         }
     }
@@ -142,17 +144,36 @@ impl NodeNetwork {
 
 impl Network for NodeNetwork {
     fn connect(&self, address: &str) -> Result<Channel, ConnectError> {
-        Ok(self.channel(endpoint("http", address)?, address))
+        Ok(self.channel(endpoint("http", address)?, address, None))
     }
 
     fn connect_for_bulk(&self, address: &str) -> Result<Channel, ConnectError> {
-        Ok(self.channel(endpoint("http", address)?.keep_alive_timeout(BULK_PING_TIMEOUT), address))
+        Ok(self.channel(endpoint("http", address)?.keep_alive_timeout(BULK_PING_TIMEOUT), address, None))
+    }
+
+    fn connect_for_entries(&self, address: &str) -> Result<Channel, ConnectError> {
+        Ok(self.channel(endpoint("http", address)?.keep_alive_timeout(BULK_PING_TIMEOUT), address, Some(KEEPALIVE)))
     }
 }
 
-async fn dial(address: &str) -> io::Result<TcpStream> {
-    let addresses = step("the name lookup", resolve::resolve(address)).await?;
-    step("connecting", resolve::connect(&addresses)).await
+/// What a channel dials.
+#[derive(Clone)]
+struct Target {
+    address: String,
+    /// The kernel ends the connection if the peer acknowledges nothing for this long. Unlike a
+    /// ping, that tells a dead link from a slow one.
+    undelivered_max: Option<Duration>,
+}
+
+impl Target {
+    async fn dial(&self) -> io::Result<TcpStream> {
+        let addresses = step("the name lookup", resolve::resolve(&self.address)).await?;
+        let stream = step("connecting", resolve::connect(&addresses)).await?;
+        if let Some(limit) = self.undelivered_max {
+            sockopt::set_tcp_user_timeout(&stream, u32::try_from(limit.as_millis()).unwrap_or(u32::MAX))?;
+        }
+        Ok(stream)
+    }
 }
 
 /// Limits one step of dialling. All steps together time out before the endpoint does, because only

@@ -16,7 +16,7 @@ use crate::state::leader::Leader;
 use crate::state::running::Running;
 
 /// How long a leader must be stuck, in contact timeouts. That is 5 s by default, in which
-/// keepalive ends a connection that delivers nothing.
+/// a connection that delivers nothing ends.
 const STUCK_TIMEOUTS: u32 = 5;
 /// How long it then leaves the election to the others, in contact timeouts.
 const PAUSE_TIMEOUTS: u32 = 3;
@@ -29,8 +29,8 @@ struct Standstill {
     broken: BTreeSet<u64>,
 }
 
-/// Returns whether the entries fail to reach voters that could replace this leader. A slow disk
-/// does not count. A slow link does only if keepalive ends the stream, which then starts over.
+/// Returns whether the entries fail to reach voters that could replace this leader. A slow disk or
+/// link breaks no stream, and the next leader would do no better.
 fn is_stuck(running: &Running, standstill: &mut Option<Standstill>) -> bool {
     let (metrics, age, broken) = (running.metrics(), running.contact_timeout(), running.breaks.take());
     let committed = metrics.local_committed.map(|id| id.index);

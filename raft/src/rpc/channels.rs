@@ -43,6 +43,7 @@ impl Channels {
         }
         let channel = match purpose {
             Purpose::Snapshot => self.network.connect_for_bulk(address)?,
+            Purpose::Append => self.network.connect_for_entries(address)?,
             _ => self.network.connect(address)?,
         };
         open.insert((address.to_owned(), purpose), channel.clone());

@@ -91,7 +91,9 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
             let is_unreachable =
                 uncalled.poll(was_polled, hears_successors(&metrics, running.contact_timeout(), |_| true));
             let why = inner.reason_to_hand_over(&running, late);
-            let Some(why) = why.or(is_unreachable.then_some("no node can call this one; check its firewall")) else {
+            let Some(why) =
+                why.or(is_unreachable.then_some("no node can call this one; check its firewall and the network"))
+            else {
                 continue;
             };
             if tried.is_some_and(|at| at.elapsed() < RETRY_INTERVAL) {
