@@ -4,8 +4,8 @@
 //! keeps their order. The answers must be those that a patient client gets. Any request that is
 //! not a plain write therefore ends the chain, and stays in the input for `dispatch`.
 
-use bindery_directory::CHAINS_LEVEL;
 use bindery_directory::command::{Command, Operation, Reply};
+use bindery_directory::{CHAINS_LEVEL, Vacated};
 use bindery_model::dn::Rdn;
 use bindery_model::schema::Schema;
 use bindery_wire::message::RequestMessage;
@@ -26,13 +26,14 @@ use crate::replica::write::{WRITE_DEADLINE, WriteError};
 pub async fn finish(first: PreparedWrite, connection: &mut Connection, mut input: &[u8]) -> usize {
     let server = connection.server.clone();
     let head = next_write(input).and(first.command.as_ref().ok());
+    let mut vacated = vec![head.and_then(Vacated::by)];
     // `first` keeps its command, in case it must be proposed alone.
     let head = head.and_then(|command| encode(connection, command.clone(), &first.pending.controls));
     let (mut commands, mut waiting, mut permits) = (Vec::from_iter(head), Vec::new(), Vec::new());
     while (1..limits::CHAIN_WRITES).contains(&commands.len())
         && let Some(length) = next_write(input)
         && let Ok(permit) = server.chained.try_acquire()
-        && let Some((command, pending)) = prepare(connection, &input[..length]).await
+        && let Some((command, pending)) = prepare(connection, &input[..length], &mut vacated).await
     {
         commands.push(command);
         waiting.push((pending, length));
@@ -46,9 +47,11 @@ pub async fn finish(first: PreparedWrite, connection: &mut Connection, mut input
         return 0;
     }
     let (mut served, began) = (0, connection.began);
-    for ((pending, length), outcome) in std::iter::once((first.pending, 0)).chain(waiting).zip(outcomes) {
+    let writes = std::iter::once((first.pending, 0)).chain(waiting).zip(vacated);
+    for (((pending, length), vacated), outcome) in writes.zip(outcomes) {
         let answer = match outcome {
             Ok((Reply::Done(done), index)) => {
+                connection.vacated = vacated.map(Box::new).or(connection.vacated.take());
                 write::settle(connection, index, done.repair).await;
                 Answer::success()
             }
@@ -70,8 +73,13 @@ fn next_write(input: &[u8]) -> Option<usize> {
         .then_some(length)
 }
 
-/// Returns the encoded command of a message that can follow in a chain.
-async fn prepare(connection: &mut Connection, bytes: &[u8]) -> Option<(Vec<u8>, Pending)> {
+/// Returns the encoded command of a message that can follow in a chain. `vacated` has the name
+/// that each write of the chain gives up, if any, and gets this one's.
+async fn prepare(
+    connection: &mut Connection,
+    bytes: &[u8],
+    vacated: &mut Vec<Option<Vacated>>,
+) -> Option<(Vec<u8>, Pending)> {
     let message = RequestMessage::decode(bytes, &Limits::DEFAULT).ok().filter(|message| message.id != 0)?;
     let update = match &message.request {
         Request::Add(request) => Update::Add(request),
@@ -81,7 +89,14 @@ async fn prepare(connection: &mut Connection, bytes: &[u8]) -> Option<(Vec<u8>, 
     };
     let controls = dispatch::admit(connection, &message).ok()?;
     let command = update.prepare_ahead(connection, &controls).await?;
-    Some((encode(connection, command, &controls)?, Pending::new(connection, &message, update.response_tag(), controls)))
+    // Its answer would depend on whether an earlier deletion succeeds.
+    if vacated.iter().any(Option::is_some) && Vacated::can_affect(&connection.latest(), &command) {
+        return None;
+    }
+    let name = Vacated::by(&command);
+    let encoded = encode(connection, command, &controls)?;
+    vacated.push(name);
+    Some((encoded, Pending::new(connection, &message, update.response_tag(), controls)))
 }
 
 /// Encodes a prepared command, if it can be part of a chain.

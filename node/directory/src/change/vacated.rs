@@ -27,21 +27,26 @@ impl Vacated {
         }
     }
 
+    /// Returns whether the answer to `command` can depend on which name was vacated last.
+    pub fn can_affect(view: &ReadView, command: &Command) -> bool {
+        let Some(Operation::Modify(modify)) = &command.operation else { return false };
+        let mut attributes = modify.changes.iter().flat_map(|change| &change.attribute);
+        attributes.any(|own| link_of(view, &own.description).is_some())
+    }
+
     /// Returns whether `request` only deletes references to the old name, or adds some to the new.
     pub fn is_repeated_by(&self, view: &ReadView, request: &ModifyRequest) -> bool {
         let schema = view.schema();
         view.feature_level() >= PROTOCOL_LEVEL
             && !request.changes.is_empty()
             && request.changes.iter().all(|(kind, attribute, values)| {
-                let id = schema.attribute_id(attribute.as_bytes());
-                let reference = view.config.references.iter().find(|own| Some(own.attribute) == id);
-                let (Some(reference), [value]) = (reference, &values[..]) else { return false };
+                let (Some(link), [value]) = (link_of(view, attribute), &values[..]) else { return false };
                 let name = match kind {
                     ChangeKind::Delete => Dn::parse(&self.old).ok(),
                     ChangeKind::Add => self.new.clone(),
                     ChangeKind::Replace | ChangeKind::Increment => None,
                 };
-                name.is_some_and(|name| refers_to(value, reference.link, &name, schema))
+                name.is_some_and(|name| refers_to(value, link, &name, schema))
             })
     }
 }
@@ -55,6 +60,12 @@ impl ModifyDn {
         };
         parent.child(Rdn::parse(&self.new_rdn).ok()?).ok()
     }
+}
+
+/// Returns how `attribute` refers to entries, if its values follow them.
+fn link_of(view: &ReadView, attribute: &str) -> Option<Link> {
+    let id = view.schema().attribute_id(attribute.as_bytes())?;
+    view.config.references.iter().find(|own| own.attribute == id).map(|own| own.link)
 }
 
 fn refers_to(value: &[u8], link: Link, name: &Dn, schema: &Schema) -> bool {
