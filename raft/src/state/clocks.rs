@@ -4,9 +4,8 @@
 //! must not stamp commands. The same poll (`tasks::clocks`) also collects the voters' disk space
 //! status, and measures how far away they are.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -15,8 +14,6 @@ use crate::clock::Clock;
 
 /// The maximum distance of a correct clock from the median.
 const MAX_SKEW_US: i64 = 5_000_000;
-/// The shortest of this many round trips counts, because load only ever adds to one.
-const ROUND_TRIPS_KEPT: usize = 5;
 
 /// How this node's clock compares with the voters' clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +69,8 @@ pub(crate) struct Clocks {
     clock: Arc<dyn Clock>,
     last: Mutex<Option<Comparison>>,
     short_of_room: AtomicBool,
-    round_trips: Mutex<VecDeque<Duration>>,
+    /// Every read that needs a round looks at it, so it takes no lock.
+    round_trip_us: AtomicU64,
 }
 
 /// Returns wall-clock time minus monotonic time, which changes when the wall clock is set.
@@ -88,7 +86,12 @@ fn within_skew(wall_offset_us: i64, other_us: i64) -> bool {
 
 impl Clocks {
     pub fn new(clock: Arc<dyn Clock>) -> Clocks {
-        Clocks { clock, last: Mutex::new(None), short_of_room: AtomicBool::new(false), round_trips: Mutex::default() }
+        Clocks {
+            clock,
+            last: Mutex::new(None),
+            short_of_room: AtomicBool::new(false),
+            round_trip_us: AtomicU64::new(0),
+        }
     }
 
     /// Replaces the latest comparison.
@@ -96,16 +99,13 @@ impl Clocks {
         *self.last.lock() = Some(comparison);
     }
 
-    /// Records how long the slowest answer of a poll took.
-    pub fn record_round_trip(&self, round_trip: Duration) {
-        let mut kept = self.round_trips.lock();
-        kept.truncate(ROUND_TRIPS_KEPT - 1);
-        kept.push_front(round_trip);
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        self.round_trip_us.store(u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Returns the round-trip time to the farthest voter that has answered lately.
     pub fn round_trip(&self) -> Duration {
-        self.round_trips.lock().iter().min().copied().unwrap_or_default()
+        Duration::from_micros(self.round_trip_us.load(Ordering::Relaxed))
     }
 
     /// Stores the disk space status and returns the previous one.

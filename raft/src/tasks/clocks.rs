@@ -1,5 +1,6 @@
 //! Periodically polls the voters for their time and disk space status.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures_util::StreamExt;
@@ -17,14 +18,16 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a tie waits for a missing voter, which may just be starting. Writes may have to wait
 /// too, so it is short.
 const TIE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The shortest of this many round trips counts, because load only ever adds to one.
+const ROUND_TRIPS_KEPT: usize = 5;
 
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
     let (weak_inner, weak_running) = (Arc::downgrade(inner), Arc::downgrade(running));
     inner.spawn(async move {
-        let mut tied_since = None;
+        let (mut tied_since, mut round_trips) = (None, VecDeque::new());
         loop {
             let (Some(inner), Some(running)) = (weak_inner.upgrade(), weak_running.upgrade()) else { return };
-            inner.compare_clocks(&running, &mut tied_since).await;
+            inner.compare_clocks(&running, &mut tied_since, &mut round_trips).await;
             let pause = if running.clocks.status().is_some() { INTERVAL } else { FIRST_INTERVAL };
             drop((inner, running));
             tokio::time::sleep(pause).await;
@@ -33,13 +36,20 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
 }
 
 impl Inner {
-    async fn compare_clocks(&self, running: &Running, tied_since: &mut Option<Instant>) {
+    async fn compare_clocks(
+        &self,
+        running: &Running,
+        tied_since: &mut Option<Instant>,
+        round_trips: &mut VecDeque<Duration>,
+    ) {
         let wall_offset_us = wall_offset_us(&*self.clock);
         let metrics = running.metrics();
         let voters: Vec<u64> = metrics.membership_config.membership().voter_ids().collect();
         let answers: Vec<Answer> = self.ask_voters(running, Duration::ZERO).collect().await;
         if let Some(slowest) = answers.iter().map(|answer| answer.round_trip).max() {
-            running.clocks.record_round_trip(slowest);
+            round_trips.truncate(ROUND_TRIPS_KEPT - 1);
+            round_trips.push_front(slowest);
+            running.clocks.set_round_trip(round_trips.iter().copied().min().unwrap_or(slowest));
         }
         let mut short: Vec<bool> = answers.iter().map(|answer| answer.reply.short_of_room).collect();
         let mut ahead_us: Vec<(u64, i64)> = answers.iter().map(|answer| (answer.id, answer.ahead_us)).collect();

@@ -269,11 +269,13 @@ pub(super) async fn drop_repeated(
     request: &mut modify::ModifyRequest,
 ) -> Result<(), Answer> {
     let steps = || request.changes.iter().filter(|(_, name, _)| is_password(view, name));
-    if !steps().all(|(kind, name, _)| *kind == ChangeKind::Add && name.eq_ignore_ascii_case("userPassword")) {
+    let only_adds =
+        steps().all(|(kind, name, _)| *kind == ChangeKind::Add && name.eq_ignore_ascii_case("userPassword"));
+    if connection.identity != Identity::Admin || !only_adds {
         return Ok(());
     }
     let account = view.bind_target(&request.dn)?.and_then(|target| target.account);
-    if connection.identity != Identity::Admin || account.is_some_and(|account| account.policy_id.is_some()) {
+    if account.is_some_and(|account| account.policy_id.is_some()) {
         return Ok(());
     }
     let added: Vec<&[u8]> = steps().flat_map(|(.., values)| values).filter_map(|own| password::clear_of(own)).collect();

@@ -62,9 +62,13 @@ impl Update<'_> {
     }
 
     /// Builds the command before the connection's previous write is applied. Returns `None`, and
-    /// has no effect, if the request would be refused or would wait for a barrier or a hash.
+    /// has no effect, if the request would be refused or would wait for a barrier, a hash or the
+    /// check of a subtree.
     pub async fn prepare_ahead(self, connection: &mut Connection, controls: &RequestControls) -> Option<Command> {
-        if connection.must_confirm_account() || self.judges_password(connection) || self.checks_new_password(connection)
+        if controls.rare().tree_delete
+            || connection.must_confirm_account()
+            || self.judges_password(connection)
+            || self.checks_new_password(connection)
         {
             return None;
         }

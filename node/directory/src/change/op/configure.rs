@@ -86,7 +86,7 @@ pub fn prepare_all(
                 if settings.naming_contexts().iter().any(|context| context.norm == name.norm) {
                     continue;
                 }
-                if name.norm == Name::parse(SUBSCHEMA_DN, schema)?.norm {
+                if view.is_subschema(&name)? {
                     let why = format!("clients read the schema from {SUBSCHEMA_DN}: choose another suffix");
                     return Err(OpError::new(OpErrorKind::ConstraintViolation, why));
                 }
