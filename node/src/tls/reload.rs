@@ -4,9 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use bindery_ctl::tls::TlsError;
+use bindery_ctl::tls::{TlsError, certificates};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
+
+use super::validity;
 
 type Make<T> = Box<dyn Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync>;
 
@@ -36,7 +38,8 @@ impl<T> Reloading<T> {
         self.current.load_full()
     }
 
-    /// Rebuilds the value if a file has changed, and returns whether it did.
+    /// Rebuilds the value if a file has changed or a certificate in it has become valid, and
+    /// returns whether it did.
     ///
     /// If that fails, for example because only one of two files has been replaced so far, the old
     /// value stays in use and the next call retries.
@@ -70,13 +73,40 @@ fn fingerprint(files: &[PathBuf]) -> u64 {
         let content = std::fs::read(file).unwrap_or_default();
         hash.update(&(content.len() as u64).to_le_bytes());
         hash.update(&content);
+        // A renewal may have been appended to a file before it is valid.
+        hash.update(&validity::not_yet_valid(&certificates(file).unwrap_or_default()).to_le_bytes());
     }
     hash.digest()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, SystemTime};
+
+    use bindery_ctl::tls::KeyPair;
+
     use super::*;
+
+    #[test]
+    fn an_appended_renewal_is_used_once_it_is_valid() {
+        let folder = tempfile::tempdir().unwrap();
+        let (chain, key_file) = (folder.path().join("tls.crt"), folder.path().join("tls.key"));
+        let key = rcgen::KeyPair::generate().unwrap();
+        let issue = |begins: SystemTime| {
+            let mut params = rcgen::CertificateParams::default();
+            params.not_before = begins.into();
+            params.self_signed(&key).unwrap()
+        };
+        let begins = SystemTime::now() + Duration::from_secs(3);
+        let (old, renewal) = (issue(SystemTime::UNIX_EPOCH), issue(begins));
+        std::fs::write(&chain, old.pem() + &renewal.pem()).unwrap();
+        std::fs::write(&key_file, key.serialize_pem()).unwrap();
+        let pair = Reloading::open(vec![chain.clone()], move |_| KeyPair::read(&chain, &key_file)).unwrap();
+        assert_eq!(&pair.current().chain[0], old.der());
+        std::thread::sleep(begins.duration_since(SystemTime::now()).unwrap_or_default());
+        assert!(pair.refresh().unwrap());
+        assert_eq!(&pair.current().chain[0], renewal.der());
+    }
 
     #[test]
     fn a_failed_reload_keeps_the_old_value_and_is_retried() {

@@ -57,6 +57,12 @@ impl Validity {
     }
 }
 
+/// Counts the certificates whose validity begins in the future.
+pub fn not_yet_valid(certificates: &[CertificateDer<'_>]) -> usize {
+    let now_s = now_s().cast_signed();
+    certificates.chunks(1).filter(|one| Validity::of(one).is_ok_and(|own| own.begins_s > now_s)).count()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
