@@ -7,6 +7,8 @@
 //! index cn,sn eq,sub
 //! ```
 
+use std::collections::BTreeSet;
+
 use bindery_proto::admin::IndexDefinition;
 use bindery_proto::admin::config_change::{Change, Value};
 use serde::{Deserialize, Serialize};
@@ -27,12 +29,25 @@ pub struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// Returns the names of the settings, once for each line.
-    pub fn settings(&self) -> impl Iterator<Item = &str> {
-        self.changes.iter().filter_map(|change| match change {
-            Change::Set(value) => Some(value.name.as_str()),
-            _ => None,
-        })
+    /// Returns whether the file sets the setting `name`.
+    pub fn sets(&self, name: &str) -> bool {
+        self.changes.iter().any(|change| matches!(change, Change::Set(own) if own.name == name))
+    }
+
+    /// Keeps only the last value of each setting, because each change is in force for a moment.
+    /// Returns the names that had several.
+    pub fn drop_overridden(&mut self) -> BTreeSet<String> {
+        let (mut named, mut repeated) = (BTreeSet::new(), BTreeSet::new());
+        self.changes.reverse();
+        self.changes.retain(|change| match change {
+            Change::Set(own) if !named.insert(own.name.clone()) => {
+                repeated.insert(own.name.clone());
+                false
+            }
+            _ => true,
+        });
+        self.changes.reverse();
+        repeated
     }
 }
 
@@ -109,7 +124,7 @@ pub fn read(text: &str) -> Result<ConfigFile, String> {
         parsed.indexes.iter_mut().for_each(|index| index.source = "indexes".to_owned());
         return Ok(parsed);
     }
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+    for (number, line) in (1..).zip(text.lines().map(trim)) {
         if !line.is_empty() && !line.starts_with('#') {
             read_line(line, number, &mut parsed).map_err(|problem| at_line(number, line, &problem))?;
         }
@@ -141,6 +156,14 @@ fn read_line(line: &str, number: usize, parsed: &mut ConfigFile) -> Result<(), S
     Ok(())
 }
 
+/// Trims a line, but keeps the escaped space with which a DN may end.
+fn trim(line: &str) -> &str {
+    let line = line.trim_start();
+    let end = line.trim_end().len();
+    let backslashes = line[..end].bytes().rev().take_while(|byte| *byte == b'\\').count();
+    &line[..end + usize::from(backslashes % 2 == 1 && line[end..].starts_with(' '))]
+}
+
 /// Splits off the first word.
 fn split(text: &str) -> (&str, &str) {
     text.split_once(char::is_whitespace).map_or((text, ""), |(first, rest)| (first, rest.trim_start()))
@@ -158,6 +181,20 @@ mod tests {
         let suffix = Change::AddSuffix("o=My Company, c=DE".into());
         assert_eq!(parsed.changes, [suffix, Change::AdminDn("cn=a,c=DE".into()), Change::Set(set)]);
         assert_eq!(parsed.indexes.len(), 2);
+    }
+
+    #[test]
+    fn a_dn_keeps_an_escaped_space_at_its_end() {
+        for (line, dn) in [(r"suffix o=a\  ", r"o=a\ "), (r"suffix o=a\\ ", r"o=a\\"), ("suffix o=a \t", "o=a")] {
+            assert_eq!(read(line).unwrap().changes, [Change::AddSuffix(dn.into())]);
+        }
+    }
+
+    #[test]
+    fn only_the_last_value_of_a_setting_is_applied() {
+        let mut file = read("set a 1\nset b 2\nsuffix o=a\nset a 3\nset a 4").unwrap();
+        assert_eq!(file.drop_overridden(), BTreeSet::from(["a".to_owned()]));
+        assert_eq!(file, read("set b 2\nsuffix o=a\nset a 4").unwrap());
     }
 
     #[test]

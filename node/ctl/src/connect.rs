@@ -28,6 +28,8 @@ pub const DEFAULT_ENDPOINT: &str = "127.0.0.1:17389";
 pub const USER_METADATA: &str = "bindery-user-bin";
 /// The metadata key for the administrator's password.
 pub const PASSWORD_METADATA: &str = "bindery-password-bin";
+/// The metadata key that marks a reply from a node that could not confirm its data with a quorum.
+pub const UNCONFIRMED_METADATA: &str = "bindery-unconfirmed";
 
 const DEFAULT_TIMEOUT_S: u64 = 30;
 /// A running node accepts connections quickly, so the client tries the next target after this
@@ -197,6 +199,8 @@ pub struct Connection {
     /// The timeout for each reply.
     pub timeout: Duration,
     dialer: Dialer,
+    /// The user has been told that this node's data may be old.
+    has_warned: bool,
 }
 
 /// The targets that have not been tried yet, and the options for connecting to them.
@@ -267,6 +271,12 @@ impl Connection {
         self.call_with_failover(message, call, CtlError::of_change, Deadline::Connection).await
     }
 
+    fn warn_unconfirmed(&mut self) {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            output::note(&format!("warning: {} is not up to date with a quorum, so its data may be old", self.target));
+        }
+    }
+
     async fn call_with_failover<M: Clone, T>(
         &mut self,
         message: M,
@@ -283,7 +293,12 @@ impl Connection {
             let timeout = if deadline == Deadline::Connection { Duration::MAX } else { self.timeout };
             let answer = tokio::time::timeout(timeout, call(&mut self.client, request)).await;
             let status = match answer.unwrap_or_else(|_| Err(Status::deadline_exceeded(""))) {
-                Ok(reply) => return Ok(reply.into_inner()),
+                Ok(reply) => {
+                    if reply.metadata().contains_key(UNCONFIRMED_METADATA) {
+                        self.warn_unconfirmed();
+                    }
+                    return Ok(reply.into_inner());
+                }
                 // The user has relied on the socket, and the address behind it wants a login. Only
                 // the socket's error says what is wrong.
                 Err(status) if status.code() == Code::Unauthenticated && self.dialer.credentials.0.is_none() => {
@@ -319,7 +334,8 @@ impl Dialer {
                     let client = AdminClient::with_interceptor(channel, self.credentials.clone())
                         .max_decoding_message_size(MESSAGE_MAX_BYTES)
                         .max_encoding_message_size(MESSAGE_MAX_BYTES);
-                    return Ok(Connection { client, target: target.to_string(), timeout: self.timeout, dialer: self });
+                    let (target, timeout) = (target.to_string(), self.timeout);
+                    return Ok(Connection { client, target, timeout, dialer: self, has_warned: false });
                 }
                 Err(why) => self.failures.push_str(&format!("\n  {target}: {why}")),
             }

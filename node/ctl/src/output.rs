@@ -99,6 +99,11 @@ pub fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{}", escaped_except(text, &['\n', '\t']));
 }
 
+/// Prints each of a node's warnings as a [`note()`].
+pub fn warn(warnings: &[String]) {
+    warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+}
+
 /// Pretty-prints a value as JSON.
 pub fn json<T: Serialize>(value: &T) -> Result<(), CtlError> {
     let text = serde_json::to_string_pretty(value).map_err(|error| CtlError::Local(error.to_string()))?;

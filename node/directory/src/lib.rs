@@ -66,7 +66,7 @@ pub use search::sort::{ListPosition, ListTarget, ListView, SortKey, Sorter};
 pub use search::walk::{Walk, WalkedEntry};
 pub use settings::{
     ACCESS_RULES, AUTHZ_REGEXP, CONFORMANCE_LEVEL, InForce, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, Mechanism,
-    ReadLevel, Screen, SearchLimits, Settings, check_unique,
+    ReadLevel, Screen, SearchLimits, Settings, UNIQUE, check_unique, unique_bases,
 };
 pub use state::applied::Applied;
 pub use state::change_cache::ParsedChange;

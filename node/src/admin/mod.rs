@@ -7,7 +7,7 @@
 //! The other files support these: `shared` holds the state, `audit` logs calls, `convert` maps
 //! types and errors to gRPC, and `snapshot` and `stream` send long replies. `rule_needs` finds the
 //! access rules that depend on the feature level, `rule_quirks` those that differ in slapd, and
-//! `rule_names` those that name a missing entry.
+//! `rule_names` those that name a missing entry. `undefined` finds mistakes in filters.
 
 mod audit;
 mod auth;
@@ -23,6 +23,7 @@ mod service;
 mod shared;
 mod snapshot;
 mod stream;
+pub(crate) mod undefined;
 
 pub use handler::dump::write_all as write_ldif;
 pub use server::{ListenError, serve};

@@ -54,10 +54,15 @@ impl MissingNames {
 
 /// Returns the DNs in a rule, each with whether it is a target or group that the rule restricts.
 fn names(rule: &Rule) -> impl Iterator<Item = (&Pattern, bool)> {
+    let target = rule.to.dn.iter().map(|dn| (dn, restricts(rule)));
+    target.chain(rule.by.iter().flat_map(|clause| clause.who.iter().filter_map(|who| named(who, denies(clause)))))
+}
+
+/// Returns whether `rule` hides its target from some accounts.
+pub fn restricts(rule: &Rule) -> bool {
     // Whoever matches no clause gets nothing.
     let covers_users = rule.by.iter().any(|clause| matches!(clause.who[..], [] | [Who::Users]));
-    let target = rule.to.dn.iter().map(move |dn| (dn, !covers_users || rule.by.iter().any(denies)));
-    target.chain(rule.by.iter().flat_map(|clause| clause.who.iter().filter_map(|who| named(who, denies(clause)))))
+    !covers_users || rule.by.iter().any(denies)
 }
 
 fn denies(clause: &Clause) -> bool {
@@ -79,13 +84,15 @@ fn named(who: &Who, denies: bool) -> Option<(&Pattern, bool)> {
 
 fn is_missing(view: &ReadView, settings: &Settings, dn: &Pattern) -> Result<bool, DirectoryError> {
     let is_literal = dn.style != Style::Regex && !dn.expand;
-    let Some(name) = NormDn::parse(&dn.text, view.schema()).filter(|name| is_literal && !settings.is_admin(name))
-    else {
-        return Ok(false);
-    };
-    let Some(context) = settings.naming_context_of(&name) else { return Ok(false) };
-    // Rules usually come before the first load.
-    Ok(view.id_of(&context.norm)?.is_some() && view.id_of(&name)?.is_none())
+    let name = NormDn::parse(&dn.text, view.schema()).filter(|name| is_literal && !settings.is_admin(name));
+    name.map_or(Ok(false), |name| lacks_entry(view, settings, &name))
+}
+
+/// Returns whether `name` is missing from a naming context that has entries. Settings usually come
+/// before the first load.
+pub fn lacks_entry(view: &ReadView, settings: &Settings, name: &NormDn) -> Result<bool, DirectoryError> {
+    let Some(context) = settings.naming_context_of(name) else { return Ok(false) };
+    Ok(view.id_of(&context.norm)?.is_some() && view.id_of(name)?.is_none())
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use bindery_model::schema::Schema;
 /// Explains why the filter of `rule` cannot select the entries that it describes, if so.
 pub fn blind_filter(rule: &Rule, schema: &Schema) -> Option<&'static str> {
     let (virtuals, mut is_blind) = (Virtuals::of(schema), false);
-    Filter::parse(rule.to.filter.as_deref()?).ok()?.resolve(schema).for_each_item(&mut |test, _| {
+    Filter::parse(rule.to.filter.as_deref()?).ok()?.resolve_request(schema).for_each_item(&mut |test, _| {
         is_blind |= test.dn_attributes || test.named.is_some_and(|id| virtuals.get(id).is_some());
     });
     is_blind.then_some("its filter sees neither the DN nor attributes such as entryDN: select entries with dn.STYLE=")

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bindery_ctl::connect::UNCONFIRMED_METADATA;
 use bindery_directory::command::{ChangeKind, Command, FeatureRaise, Operation, SetAdmin};
 use bindery_directory::index::IndexTypes;
 use bindery_directory::op::account::prepare_unlock;
@@ -26,6 +27,7 @@ use bindery_proto::admin::{
 };
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::handler::{
@@ -36,6 +38,7 @@ use super::snapshot::{self, Messages};
 use super::{audit, convert, load};
 use crate::host::time::now_s;
 use crate::replica::last_backup;
+use crate::replica::read::Read;
 use crate::replica::write::Written;
 
 /// A leadership transfer takes one election, which starts without waiting for a timeout.
@@ -58,9 +61,19 @@ impl AdminService {
     }
 
     /// Returns an up-to-date view, or the last applied state if there is no quorum.
-    async fn view(&self) -> Result<ReadView, Status> {
+    async fn read(&self) -> Result<Read, Status> {
         let read = self.shared.parts.reads.read(ReadLevel::Prefer, 0).await;
-        read.map(|read| read.view).map_err(|error| Status::unavailable(format!("not applied: {error}")))
+        read.map_err(|error| Status::unavailable(format!("not applied: {error}")))
+    }
+
+    /// Answers from the view of [`AdminService::read`], and tells the client if it may be stale.
+    async fn answer<T>(&self, work: impl AsyncFnOnce(ReadView) -> Result<T, Status>) -> Result<Response<T>, Status> {
+        let Read { view, confirmed } = self.read().await?;
+        let mut response = Response::new(work(view).await?);
+        if !confirmed {
+            response.metadata_mut().insert(UNCONFIRMED_METADATA, MetadataValue::from_static("1"));
+        }
+        Ok(response)
     }
 
     /// Returns a view for a dump or a backup. It contains every write that any node has
@@ -170,7 +183,7 @@ impl admin_server::Admin for AdminService {
         let request = audit::about(request, |RevokeRequest { names, serials, undo }| {
             format!("{}{}", if *undo { "undo " } else { "" }, [&names[..], serials].concat().join(", "))
         });
-        self.view().await?;
+        self.read().await?;
         revoke::revoke(&self.shared, request).await.map(Response::new)
     }
 
@@ -189,7 +202,7 @@ impl admin_server::Admin for AdminService {
             let command = configure::prepare(&Identity::Admin, Operation::FeatureRaise(FeatureRaise { level }));
             self.write(command.map_err(convert::of_refusal)?).await?;
         }
-        if let Some(command) = feature::missing_schema(&self.view().await?) {
+        if let Some(command) = feature::missing_schema(&self.read().await?.view) {
             self.write(command).await?;
         }
         Ok(Response::new(RaiseFeatureLevelReply { level: self.shared.parts.directory.feature_level() }))
@@ -245,7 +258,7 @@ impl admin_server::Admin for AdminService {
     }
 
     async fn list_indexes(&self, _: Request<ListIndexesRequest>) -> Result<Response<ListIndexesReply>, Status> {
-        Ok(Response::new(ListIndexesReply { indexes: list_indexes(&self.view().await?)? }))
+        self.answer(async |view| Ok(ListIndexesReply { indexes: list_indexes(&view)? })).await
     }
 
     async fn set_password(&self, request: Request<SetPasswordRequest>) -> Result<Response<SetPasswordReply>, Status> {
@@ -297,7 +310,7 @@ impl admin_server::Admin for AdminService {
 
     async fn history(&self, request: Request<HistoryRequest>) -> Result<Response<Self::HistoryStream>, Status> {
         let request = audit::about(request, |asked| asked.filter.clone().unwrap_or_default().dn);
-        history::list(&self.shared, &self.view().await?, request).map(Response::new)
+        self.answer(async |view| history::list(&self.shared, &view, request)).await
     }
 
     type WatchStream = history::Replies;
@@ -325,7 +338,7 @@ impl admin_server::Admin for AdminService {
     }
 
     async fn get_config(&self, _: Request<GetConfigRequest>) -> Result<Response<GetConfigReply>, Status> {
-        Ok(Response::new(config::get(&self.view().await?)))
+        self.answer(async |view| Ok(config::get(&view))).await
     }
 
     async fn change_config(
@@ -374,20 +387,18 @@ impl admin_server::Admin for AdminService {
     }
 
     async fn get_schema(&self, request: Request<GetSchemaRequest>) -> Result<Response<GetSchemaReply>, Status> {
-        let definitions = schema::definitions(self.view().await?.schema(), &request.into_inner().name)?;
-        Ok(Response::new(GetSchemaReply { definitions }))
+        let name = request.into_inner().name;
+        self.answer(async |view| Ok(GetSchemaReply { definitions: schema::definitions(view.schema(), &name)? })).await
     }
 
     async fn explain(&self, request: Request<ExplainRequest>) -> Result<Response<ExplainReply>, Status> {
-        let view = self.view().await?;
         let request = request.into_inner();
-        self.blocking(move || explain::explain(&view, &request)).await.map(Response::new)
+        self.answer(async |view| self.blocking(move || explain::explain(&view, &request)).await).await
     }
 
     async fn check_access(&self, request: Request<CheckAccessRequest>) -> Result<Response<CheckAccessReply>, Status> {
-        let view = self.view().await?;
         let request = request.into_inner();
-        self.blocking(move || check_access::check(&view, &request)).await.map(Response::new)
+        self.answer(async |view| self.blocking(move || check_access::check(&view, &request)).await).await
     }
 
     async fn check_health(&self, _: Request<CheckHealthRequest>) -> Result<Response<CheckHealthReply>, Status> {
@@ -405,8 +416,8 @@ impl admin_server::Admin for AdminService {
     async fn get_account(&self, request: Request<GetAccountRequest>) -> Result<Response<GetAccountReply>, Status> {
         let now_us = i64::try_from(self.shared.parts.clock.now_us()).unwrap_or(i64::MAX);
         let request = audit::about(request, |asked| asked.dn.clone());
-        account::show(&self.view().await?, &request.dn, now_us, self.shared.parts.config.pass_through.is_some())
-            .map(Response::new)
+        let passes_through = self.shared.parts.config.pass_through.is_some();
+        self.answer(async |view| account::show(&view, &request.dn, now_us, passes_through)).await
     }
 
     async fn lock_account(&self, request: Request<LockAccountRequest>) -> Result<Response<LockAccountReply>, Status> {

@@ -4,7 +4,7 @@ use std::io::{BufWriter, Write};
 use std::sync::Arc;
 
 use bindery_ctl::dump::{DumpArgs, Sink};
-use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
+use bindery_ctl::{EXIT_DONE, EXIT_REFUSED, output};
 use bindery_directory::{Applied, Directory, DirectoryOptions, Walk};
 use bindery_model::filter::Filter;
 use bindery_model::ldif::Writer;
@@ -13,7 +13,7 @@ use bindery_store::{OsFiles, StoreOptions};
 use super::restore::unpack;
 use super::scratch::Scratch;
 use super::support::print_error;
-use crate::admin;
+use crate::admin::{self, undefined};
 use crate::error::AnyError;
 
 /// The page cache can be small, because entries are read once, in DN order.
@@ -80,6 +80,7 @@ fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
     let directory = Directory::open(Arc::new(OsFiles), &scratch.path(), options)?;
     let view = directory.view();
     let walk = Walk::new(view.clone(), &args.base)?;
+    output::warn(filter.as_ref().and_then(|filter| undefined::in_search(filter, view.schema())).as_slice());
     let mut sink = args.sink()?;
     let mut writer = Writer::new(BufWriter::with_capacity(CHUNK_BYTES, Output { sink: &mut sink, is_closed: false }))
         .wrapping(!args.no_wrap);

@@ -93,7 +93,9 @@ fn u41_limits_of_accounts_and_groups_are_imported_and_the_administrator_has_none
          limits anonymous size=2\nlimits users size.soft=4 size.hard=6\n{HIDE_PASSWORDS}access to * by * read\n\
          database mdb\nsuffix o=partners\n"
     );
-    succeeds(&import(node, &conf), "");
+    let imported = import(node, &conf);
+    succeeds(&imported, "");
+    assert!(["can log in", "config unset"].iter().all(|advice| !text(&imported).contains(advice)));
     assert_eq!(listed(&mut Client::connect(node.ldap).unwrap(), 0), (2, 4));
     assert_eq!([0, 5, 100].map(|asked| listed(&mut login(node, "u2"), asked).0), [4, 5, 6]);
     assert_eq!(listed(&mut login(node, "u1"), 0), (9, 4));
@@ -251,6 +253,31 @@ fn rules_that_have_stopped_applying_are_reported() {
     Client::admin(node.ldap).unwrap().modify_dn(&format!("cn=staff,{SUFFIX}"), "cn=crew", true, None).unwrap().ok();
     assert_eq!(level().unwrap(), "\"warning\"");
     has(&health(), "do not exist: cn=staff");
+}
+
+#[test]
+fn a_typing_error_in_a_filter_is_reported() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    let (typo, says) = ("(employeeTyp=secret)", "no attribute \"employeeTyp\"");
+    let hide = |filter: &str| format!("{HIDE_PASSWORDS}access to filter={filter} by * none\naccess to * by users read");
+    let is_unhealthy = || text(&node.admin(&["healthcheck"])).contains(says);
+    succeeds(&set_rules(node, &hide(typo)), says);
+    assert!(is_unhealthy());
+    assert!(!text(&set_rules(node, &hide("(employeeType=secret)"))).contains("warning") && !is_unhealthy());
+
+    let backup = file(node, "backup", "") + ".bindery";
+    node.admin_ok(&["backup", &backup]);
+    let mapping = format!("authz-regexp ^cn=(.*) ldap:///{SUFFIX}??sub?(employeeTyp=$1)");
+    for command in [
+        &["explain", typo][..],
+        &["dump", "--filter", typo],
+        &["dump", "--from", &backup, "--filter", typo],
+        &["config", "set", "authz.regexp", &mapping],
+    ] {
+        succeeds(&node.admin(command), says);
+    }
+    succeeds(&node.admin(&["config", "set", "unique", &format!("ldap:///ou=peple,{SUFFIX}?uid?sub")]), "not exist");
 }
 
 #[test]

@@ -27,6 +27,23 @@ fn can_write(node: &Node, uid: &str) -> bool {
 }
 
 #[test]
+fn a_command_warns_if_the_node_cannot_confirm_its_answer() {
+    let mut cluster = loaded(ClusterOptions::default(), &people(1));
+    let account = dn("u0");
+    let commands = [&["account", "show", &account][..], &["config", "export"], &["access", "show"], &["history"]];
+    eventually(&cluster.nodes[0], |node| !text(&node.admin(commands[0])).contains("warning"));
+    cluster.equal_dumps();
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    let node = &cluster.nodes[0];
+    eventually(node, |node| answers(node, "/ready?write", 503, ""));
+    for command in commands {
+        let output = node.admin(command);
+        assert!(output.status.success());
+        assert_eq!(String::from_utf8_lossy(&output.stderr).matches("may be old").count(), 1, "{command:?}");
+    }
+}
+
+#[test]
 fn u70_a_stale_node_catches_up_under_the_same_leader_and_never_serves_a_deleted_entry() {
     let mut cluster = loaded(ClusterOptions::default(), &people(2));
     cluster.nodes[0].admin_ok(&["config", "set", "reads.level", "local"]);

@@ -1,6 +1,5 @@
 //! `bindery config`: shows and changes the replicated settings.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -122,9 +121,15 @@ pub(crate) async fn run(args: ConfigArgs) -> Result<(), CtlError> {
 /// The file is unreadable or invalid, or the cluster refuses a change.
 pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Result<u32, CtlError> {
     let text = text_file::read(file)?;
-    let parsed = config_lines::read(&text).map_err(|error| CtlError::Local(format!("{}: {error}", file.display())))?;
+    let mut parsed =
+        config_lines::read(&text).map_err(|error| CtlError::Local(format!("{}: {error}", file.display())))?;
+    for name in parsed.drop_overridden() {
+        output::note(&format!("warning: the file sets {name} more than once, and only the last value counts"));
+    }
     let mut connection = connect.connect().await?;
-    warn_about_settings(&mut connection, &parsed, config_lines::is_export(&text)).await?;
+    if config_lines::is_export(&text) {
+        note_other_settings(&mut connection, &parsed).await?;
+    }
     let ConfigFile { changes, indexes } = parsed;
     let locate = |error| match error {
         CtlError::Refused(why) => {
@@ -147,14 +152,10 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
     Ok(changed + outcome.map_err(locate)?)
 }
 
-/// Points out where the result will differ from what the file seems to say.
-async fn warn_about_settings(connection: &mut Connection, file: &ConfigFile, is_export: bool) -> Result<(), CtlError> {
-    let mut named = BTreeSet::new();
-    for name in file.settings().filter(|name| !named.insert(*name)).collect::<BTreeSet<_>>() {
-        output::note(&format!("warning: the file sets {name} more than once, and only the last value counts"));
-    }
-    let present = if is_export { fetch(connection).await?.settings } else { Vec::new() };
-    for setting in present.iter().filter(|own| own.value != own.default_value && !named.contains(own.name.as_str())) {
+/// Names the changed settings that an export leaves as they are.
+async fn note_other_settings(connection: &mut Connection, file: &ConfigFile) -> Result<(), CtlError> {
+    let present = fetch(connection).await?.settings;
+    for setting in present.iter().filter(|own| own.value != own.default_value && !file.sets(&own.name)) {
         let name = &setting.name;
         output::note(&format!("note: {name} is not in the file, and stays; \"bindery config unset {name}\" resets it"));
     }
@@ -177,7 +178,7 @@ async fn await_equality_indexes(connection: &mut Connection) -> Result<(), CtlEr
 pub async fn change(connection: &mut Connection, changes: Vec<Change>, force: bool) -> Result<u32, CtlError> {
     let changes = changes.into_iter().map(|change| ConfigChange { change: Some(change) }).collect();
     let reply = connection.change(ChangeConfigRequest { changes, guard_access: !force }, Client::change_config).await?;
-    reply.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+    output::warn(&reply.warnings);
     Ok(reply.changed)
 }
 

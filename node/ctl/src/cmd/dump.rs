@@ -93,6 +93,7 @@ pub(crate) async fn run(args: DumpArgs) -> Result<(), CtlError> {
     if args.no_wrap && !summary.no_wrap {
         return Err(CtlError::Refused("the lines are folded, because this node is too old for --no-wrap".to_owned()));
     }
+    output::warn(&summary.warnings);
     args.tell(summary.entries);
     Ok(())
 }

@@ -69,6 +69,7 @@ pub(crate) async fn run(args: ExplainArgs) -> Result<(), CtlError> {
         ExplainRequest { base: args.base, filter: args.filter.clone(), scope: scope.to_owned(), as_dn: args.as_dn };
     let mut connection = args.connect.connect().await?;
     let reply = connection.read(ask, Client::explain).await?;
+    output::warn(&reply.warnings);
     match args.format.output {
         Format::Json => output::json(&printed(&reply)),
         Format::Table => {
@@ -131,7 +132,7 @@ mod tests {
     #[test]
     fn json_field_names_are_stable() {
         let step = PlanStep { what: "cn eq `x`".into(), entries: Some(3), exact: Some(true), ..PlanStep::default() };
-        let reply = ExplainReply { steps: vec![step], candidates: Some(3), tested: false };
+        let reply = ExplainReply { steps: vec![step], candidates: Some(3), ..ExplainReply::default() };
         assert_eq!(
             serde_json::to_string(&printed(&reply)).unwrap(),
             "{\"plan\":[{\"depth\":0,\"what\":\"cn eq `x`\",\"entries\":3,\"at_least\":false,\"exact\":true}],\

@@ -41,7 +41,7 @@ pub struct RevokeArgs {
 pub async fn run(args: &RevokeArgs) -> Result<u8, CtlError> {
     let request = RevokeRequest { names: args.names.clone(), serials: args.serial.clone(), undo: args.undo };
     let list = args.connect.connect().await?.change(request, Client::revoke).await?;
-    list.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+    output::warn(&list.warnings);
     match args.format.output {
         Format::Json => output::json(&serde_json::json!({ "names": list.names, "serials": list.serials }))?,
         Format::Table if list.names.is_empty() && list.serials.is_empty() => output::line("no certificate is revoked")?,

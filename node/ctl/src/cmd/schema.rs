@@ -153,7 +153,7 @@ pub async fn add_files(connect: &ConnectArgs, files: &[PathBuf], replace: bool) 
 
 async fn add(connect: &ConnectArgs, files: &[PathBuf], replace: bool, format: Format) -> Result<(), CtlError> {
     let reply = add_files(connect, files, replace).await?;
-    reply.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+    output::warn(&reply.warnings);
     let widened = if reply.widened > 0 { format!(", {} widened", reply.widened) } else { String::new() };
     match format {
         Format::Json => output::json(&serde_json::json!({

@@ -50,6 +50,16 @@ impl Mapped {
     }
 }
 
+/// Returns the filters in a value of `authz.regexp`.
+pub fn mapping_filters(text: &str) -> Vec<Filter> {
+    let rules = Mapping::parse(text).unwrap_or_default().0.0;
+    let filter = |(_, mapped)| match mapped {
+        Mapped::Dn(_) => None,
+        Mapped::Search(url) => Filter::parse(&url.filter).ok(),
+    };
+    rules.into_iter().filter_map(filter).collect()
+}
+
 /// The rules of the setting `authz.regexp`. The first one that matches applies.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Mapping(Vec<(Regex, Mapped)>);

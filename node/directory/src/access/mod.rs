@@ -52,6 +52,7 @@ pub(crate) use dependence::Dependence;
 pub use identity::Identity;
 pub use limits::{Limit, Limits, check_limits};
 pub(crate) use limits::{LimitRules, Overrides};
+pub use mapping::mapping_filters;
 pub(crate) use mapping::{Mapped, Mapping};
 pub use name::matches_empty_dn;
 pub(crate) use name::normal_name;

@@ -446,7 +446,7 @@ pub(super) fn switch(value: &str) -> Option<bool> {
 }
 
 /// The setting that lists the unique attributes.
-pub(crate) const UNIQUE: &str = "unique";
+pub const UNIQUE: &str = "unique";
 
 #[cfg(test)]
 mod tests {

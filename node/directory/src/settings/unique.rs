@@ -56,6 +56,13 @@ pub fn check_unique(text: &str, schema: &Schema) -> Result<(), OpError> {
     Unique::parse(text, schema).map(drop)
 }
 
+/// Returns each URL in the setting `unique` with its base, unless that is the whole directory.
+pub fn unique_bases<'a>(settings: &'a Settings, schema: &Schema) -> Vec<(&'a str, NormDn)> {
+    let words = settings.value(UNIQUE).unwrap_or_default().split_ascii_whitespace();
+    let bases = words.filter_map(|word| Some((word, Unique::parse(word, schema).ok()?.domains.pop()?.base)));
+    bases.filter(|(_, base)| !base.is_root()).collect()
+}
+
 impl Unique {
     /// Parses the setting and checks that it can be enforced. Call this before changing the
     /// settings or the schema.

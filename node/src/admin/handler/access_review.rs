@@ -1,12 +1,13 @@
 //! Reviews access rules before they change, and for `healthcheck`.
 
+use bindery_ctl::access::CLOSED;
 use bindery_directory::access::Rule;
 use bindery_directory::{DirectoryError, Exposure, ReadView, Settings};
 use tonic::Status;
 
 use crate::admin::rule_names::MissingNames;
 use crate::admin::rule_needs::RuleNeeds;
-use crate::admin::rule_quirks;
+use crate::admin::{rule_quirks, undefined};
 
 /// Describes who can read which password hashes.
 pub fn describe(Exposure { anonymous, attribute, dn }: &Exposure) -> String {
@@ -35,7 +36,8 @@ pub fn review(view: &ReadView, next: &Settings, guard: bool) -> Result<Vec<Strin
         let parent = view.open_delegation(next).map_err(|error| Status::internal(error.to_string()))?;
         warnings.extend(parent.map(|parent| format!("{}\n{DELEGATION_REMEDY}", describe_delegation(&parent))));
     }
-    if next.custom_access_rules().is_some_and(|rules| Some(rules) != now.custom_access_rules()) {
+    // An import closes the directory for a moment, which needs no warning.
+    if next.custom_access_rules().is_some_and(|rules| rules != CLOSED && Some(rules) != now.custom_access_rules()) {
         warnings.extend(review_reach(view, next).map_err(|error| Status::internal(error.to_string()))?);
     }
     let is_dropped = |kind: &&str| !next.group_kinds().any(|left| left.eq_ignore_ascii_case(kind));
@@ -72,7 +74,10 @@ fn review_reading(view: &ReadView, next: &Settings, guard: bool) -> Result<Vec<S
             Ok(vec![format!("these rules were deleted; \"bindery access set\" restores them:\n{}", rules.join("\n"))])
         }
         _ => {
-            let quirk = |rule| Some(format!("{rule}: {}", rule_quirks::difference(rule, view.schema())?));
+            let quirk = |rule| {
+                let difference = rule_quirks::difference(rule, view.schema()).map(str::to_owned);
+                Some(format!("{rule}: {}", difference.or_else(|| undefined::in_rule(rule, view.schema()))?))
+            };
             let mut warnings: Vec<String> = next.access_rules().iter().filter_map(quirk).collect();
             if view.history().is_none() {
                 warnings.extend(review_at_level_1(RuleNeeds::of(&next.access_rules(), view.schema()))?);

@@ -1,14 +1,18 @@
 //! `GetConfig` and `ChangeConfig`: read and change the replicated settings.
 
+use bindery_directory::access::mapping_filters;
 use bindery_directory::command::{Command, Operation, SetAdmin, SetSetting, Suffix};
 use bindery_directory::op::configure;
-use bindery_directory::{ACCESS_RULES, DirectoryError, Identity, KNOWN_SETTINGS, PROTOCOL_LEVEL, ReadView, Settings};
+use bindery_directory::{
+    ACCESS_RULES, AUTHZ_REGEXP, DirectoryError, Identity, KNOWN_SETTINGS, PROTOCOL_LEVEL, ReadView, Settings, UNIQUE,
+    unique_bases,
+};
 use bindery_proto::admin::config_change::Change;
 use bindery_proto::admin::{ChangeConfigRequest, ConfigChange, GetConfigReply, Setting};
 use tonic::Status;
 
 use super::access_review;
-use crate::admin::{convert, rule_quirks};
+use crate::admin::{convert, rule_names, rule_quirks, undefined};
 
 /// The maximum number of changes per call. It exceeds the number of settings and suffixes.
 const CHANGES_MAX: usize = 1_000;
@@ -54,7 +58,20 @@ pub fn prepare(view: &ReadView, request: ChangeConfigRequest) -> Result<(Vec<Com
     if next.custom_access_rules().is_some() && is_same(ACCESS_RULES) && !is_same("access.preset") {
         warnings.push("the custom access rules replace the preset; \"bindery access preset\" deletes them".to_owned());
     }
-    warnings.extend(review_policies(view, &next).map_err(|error| convert::of_refusal(error.into()))?);
+    if !is_same(AUTHZ_REGEXP) {
+        let filters = mapping_filters(next.value(AUTHZ_REGEXP).unwrap_or_default());
+        let unknown = filters.iter().find_map(|filter| undefined::in_template(filter, view.schema()));
+        warnings.extend(unknown.map(|why| format!("a search in {AUTHZ_REGEXP} may find nobody: {why}")));
+    }
+    let failed = |error: DirectoryError| convert::of_refusal(error.into());
+    if !is_same(UNIQUE) {
+        for (url, base) in unique_bases(&next, view.schema()) {
+            if rule_names::lacks_entry(view, &next, &base).map_err(failed)? {
+                warnings.push(format!("{UNIQUE}: the base of {url} does not exist, so it covers no entry"));
+            }
+        }
+    }
+    warnings.extend(review_policies(view, &next).map_err(failed)?);
     Ok((commands, warnings))
 }
 

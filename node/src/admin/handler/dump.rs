@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::admin::{convert, stream};
+use crate::admin::{convert, stream, undefined};
 
 /// The target size of a message.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -85,7 +85,8 @@ fn run(view: &ReadView, walk: Walk, filter: Option<&Filter>, no_wrap: bool, repl
         Err(_) if writer.get_mut().gone => return Ok(()),
         Err(error) => return Err(error),
     };
-    let summary = DumpSummary { entries, no_wrap, applied: Some(view.applied_index()) };
+    let warnings = Vec::from_iter(filter.and_then(|filter| undefined::in_search(filter, view.schema())));
+    let summary = DumpSummary { entries, no_wrap, applied: Some(view.applied_index()), warnings };
     stream::send(replies, Ok(DumpReply { message: Some(dump_reply::Message::Summary(summary)) }));
     Ok(())
 }

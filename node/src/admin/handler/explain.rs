@@ -6,7 +6,7 @@ use bindery_model::filter::Filter;
 use bindery_proto::admin::{ExplainReply, ExplainRequest, PlanStep};
 use tonic::Status;
 
-use crate::admin::convert;
+use crate::admin::{convert, undefined};
 
 /// Plans a search and counts its candidates. This reads indexes, so call it on a blocking thread.
 pub fn explain(view: &ReadView, request: &ExplainRequest) -> Result<ExplainReply, Status> {
@@ -33,7 +33,8 @@ pub fn explain(view: &ReadView, request: &ExplainRequest) -> Result<ExplainReply
         at_least: step.at_least,
         exact: step.exact,
     });
-    Ok(ExplainReply { steps: steps.collect(), candidates: explained.candidates, tested: explained.tested })
+    let warnings = Vec::from_iter(undefined::in_search(&filter, view.schema()));
+    Ok(ExplainReply { steps: steps.collect(), candidates: explained.candidates, tested: explained.tested, warnings })
 }
 
 /// Resolves `dn` to an identity. An empty DN means the administrator.

@@ -133,7 +133,7 @@ fn both_formats_produce_the_same_plan() {
         assert_eq!(
             settings,
             [
-                "# Read by \"bindery config apply\".",
+                "# The imported settings. Read by \"bindery config apply\".",
                 "suffix dc=example,dc=com",
                 "set names.escape hex",
                 "set password.scheme {SSHA}",

@@ -15,7 +15,7 @@ use super::report::Outcome::{self, Needless, Open, Taken};
 use super::report::{Note, Notes};
 use super::{access, authentication, known, schema, unique};
 use crate::admin::rule_needs::RuleNeeds;
-use crate::admin::rule_quirks;
+use crate::admin::{rule_quirks, undefined};
 
 /// The result of the translation.
 #[derive(Debug, Default)]
@@ -410,6 +410,9 @@ impl<'a> Translation<'a> {
             if let Some(why) = parsed.first().and_then(|rule| rule_quirks::difference(rule, self.schema)) {
                 self.notes.add(rule, Open, format!("imported, but {why}"));
             }
+            if let Some(why) = parsed.first().and_then(|rule| undefined::in_rule(rule, self.schema)) {
+                self.notes.add(rule, Open, format!("imported, but {why}"));
+            }
             let (outcome, text) = match rule {
                 _ if !rule.first().eq_ignore_ascii_case("to") => (Open, "this is not an access rule"),
                 _ if !are_alike && access::has_dn_pattern(rule) => {
@@ -435,7 +438,7 @@ impl<'a> Translation<'a> {
                 self.lines.push(format!("index {} {types}", attribute.name()));
             }
         }
-        lines("# Read by \"bindery config apply\".", &self.lines)
+        lines("# The imported settings. Read by \"bindery config apply\".", &self.lines)
     }
 }
 

@@ -9,6 +9,7 @@ use super::groups::{self, Memberships};
 use super::passwords::{of_password_policy, of_passwords};
 use crate::admin::handler::access_review;
 use crate::admin::rule_names::{self, MissingNames};
+use crate::admin::undefined;
 
 /// Enough pairs of entries to show a pattern.
 const PAIRS_SHOWN: usize = 3;
@@ -24,7 +25,7 @@ pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> 
         [of_passwords(view, passes_through), of_password_policy(view), of_access(view), groups::of_definitions(view)];
     let checks =
         checks.into_iter().chain([of_uuids(view), of_rule_names(view)].into_iter().filter_map(Result::transpose));
-    let checks = checks.chain(of_class_index(view).map(Ok));
+    let checks = checks.chain([of_rule_filters(view), of_class_index(view)].into_iter().flatten().map(Ok));
     checks.map(|found| found.unwrap_or_else(unreadable)).chain(Memberships::of(view).warnings()).collect()
 }
 
@@ -52,6 +53,15 @@ fn of_rule_names(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryErro
         true => finding(CHECK, "", HealthLevel::Warning, what, rule_names::REMEDY),
         false => ok(CHECK, "", what),
     }))
+}
+
+/// Warns if a rule that should hide entries has a mistake in its filter.
+fn of_rule_filters(view: &ReadView) -> Option<HealthFinding> {
+    let rules = view.settings().access_rules();
+    let mut restricting = rules.iter().filter(|rule| rule_names::restricts(rule));
+    let what = restricting.find_map(|rule| undefined::in_rule(rule, view.schema()))?;
+    let remedy = "correct the output of \"bindery access show\", and give it to \"bindery access set\"";
+    Some(finding("filters in access rules", "", HealthLevel::Warning, what, remedy))
 }
 
 fn of_access(view: &ReadView) -> Result<HealthFinding, DirectoryError> {
