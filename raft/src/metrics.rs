@@ -46,7 +46,8 @@ pub(crate) fn hears_successors(metrics: &Metrics, age: Duration, counts: impl Fn
     is_quorum(metrics, |id| id != metrics.id && counts(id) && last_contact(metrics, id).is_some_and(|ago| ago < age))
 }
 
-fn is_quorum(metrics: &Metrics, counts: impl Fn(u64) -> bool) -> bool {
+/// Returns whether the voters that `counts` selects are a majority of each voter set.
+pub(crate) fn is_quorum(metrics: &Metrics, counts: impl Fn(u64) -> bool) -> bool {
     let mut configs = metrics.membership_config.membership().get_joint_config().iter();
     configs.all(|voters| voters.iter().filter(|id| counts(**id)).count() * 2 > voters.len())
 }

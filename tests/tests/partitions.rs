@@ -139,6 +139,21 @@ fn a_leader_that_nobody_can_call_hands_over() {
 }
 
 #[test]
+fn leadership_moves_to_the_node_that_reaches_both_ends_of_a_broken_link() {
+    apart("leadership_moves_to_the_node_that_reaches_both_ends_of_a_broken_link", 3, |mut cluster| {
+        let clients = Clients::start(&cluster, WORK);
+        clients.wait_for_writes(100, RECOVERY_TIMEOUT);
+        let leader = cluster.leader();
+        let (stranded, bridge) = ((leader + 1) % 3, (leader + 2) % 3);
+        machines(&cluster).cut(leader, stranded);
+        [stranded, leader].into_iter().for_each(|node| write_through(&cluster, node, "x"));
+        assert_eq!(status(&cluster, bridge)["role"], "leader");
+        machines(&cluster).mend();
+        clients.settle(&mut cluster);
+    });
+}
+
+#[test]
 fn a_leader_whose_large_packets_are_dropped_makes_way() {
     apart("a_leader_whose_large_packets_are_dropped_makes_way", 3, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);

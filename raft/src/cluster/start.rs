@@ -33,6 +33,7 @@ use crate::rpc::stalls::Stalls;
 use crate::runtime;
 use crate::state::admission::Admission;
 use crate::state::clocks::Clocks;
+use crate::state::contacts::Contacts;
 use crate::state::inner::{Inner, Phase};
 use crate::state::lease::Lease;
 use crate::state::proposals;
@@ -248,7 +249,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         clocks: Clocks::new(inner.clock.clone()),
         stalls,
         breaks,
-        was_polled: AtomicBool::new(false),
+        contacts: Contacts::default(),
         tenure,
         freshness,
         reported_membership: Mutex::default(),

@@ -2,7 +2,6 @@
 //! changes.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bindery_proto::raft as wire;
 use bindery_proto::raft::peer_server::Peer as PeerService;
@@ -90,8 +89,8 @@ impl PeerService for PeerServer {
     }
 
     async fn clock(&self, request: Request<wire::Empty>) -> Result<Response<wire::VoterReply>, Status> {
-        let (running, _) = self.inner.admit(&request)?;
-        running.was_polled.store(true, Ordering::Relaxed);
+        let (running, from) = self.inner.admit(&request)?;
+        running.contacts.called_by(from);
         let (vote, heard_ago) =
             if running.freshness.may_follow() { running.vote().await.unzip() } else { (None, None) };
         Ok(Response::new(wire::VoterReply {
@@ -99,6 +98,7 @@ impl PeerService for PeerServer {
             short_of_room: (self.inner.options.short_of_room.0)(),
             vote: vote.as_ref().map(vote_to_wire),
             heard_us_ago: heard_ago.flatten().and_then(|ago| u64::try_from(ago.as_micros()).ok()),
+            contacts: running.contacts.count().filter(|_| self.inner.unfitness(&running).is_none()),
         }))
     }
 

@@ -50,6 +50,17 @@ impl Running {
 }
 
 impl Inner {
+    /// Returns why this node should not lead, as far as a follower can tell.
+    pub fn unfitness(&self, running: &Running) -> Option<&'static str> {
+        if running.clocks.status().is_some_and(|status| status.is_off()) {
+            Some("this node's clock is off")
+        } else if self.machine.is_incomplete() {
+            Some("this node lacks a part of the directory")
+        } else {
+            self.diverged.load(Ordering::Acquire).then_some("this node's data differs from the majority's")
+        }
+    }
+
     /// Asks openraft for a best-effort leadership transfer to `target`. Fails only if this node is
     /// stopping.
     pub async fn hand_to(&self, running: &Running, target: u64) -> Result<(), String> {

@@ -10,6 +10,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 
 use super::clocks::Clocks;
+use super::contacts::Contacts;
 use super::proposals;
 use super::requests::Waiter;
 use super::tenure::Tenure;
@@ -50,8 +51,7 @@ pub(crate) struct Running {
     pub clocks: Clocks,
     pub stalls: Stalls,
     pub breaks: Breaks,
-    /// Set whenever another node polls this one's clock, as each does every second or two.
-    pub was_polled: AtomicBool,
+    pub contacts: Contacts,
     pub tenure: Arc<Tenure>,
     pub freshness: Arc<Freshness>,
     /// The newest membership that the last survey found. This node's log may not have it yet.

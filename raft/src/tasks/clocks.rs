@@ -1,4 +1,4 @@
-//! Periodically polls the voters for their time and disk space status.
+//! Periodically polls the voters for their time, disk space status and contacts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -51,6 +51,8 @@ impl Inner {
             round_trips.push_front(slowest);
             running.clocks.set_round_trip(round_trips.iter().copied().min().unwrap_or(slowest));
         }
+        let counts: Vec<_> = answers.iter().map(|answer| (answer.id, answer.reply.contacts)).collect();
+        running.contacts.polled(&metrics, &counts);
         let mut short: Vec<bool> = answers.iter().map(|answer| answer.reply.short_of_room).collect();
         let mut ahead_us: Vec<(u64, i64)> = answers.iter().map(|answer| (answer.id, answer.ahead_us)).collect();
         if voters.contains(&running.id) {

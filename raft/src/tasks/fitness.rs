@@ -1,5 +1,6 @@
 //! Keeps an unfit node from leading. A node is unfit if its clock is off, its state machine is
-//! incomplete or has diverged, its disk slows down the cluster, or the others cannot call it.
+//! incomplete or has diverged, its disk slows down the cluster, or another voter can talk with
+//! more members.
 //!
 //! A failed disk aborts the process. A slow disk is detected by comparison: most other voters have
 //! long had entries that are still not durable here. If all disks are slow, the leader stays,
@@ -10,7 +11,7 @@ use std::sync::atomic::Ordering;
 
 use tokio::time::{Duration, Instant};
 
-use crate::metrics::{Metrics, hears_successors, leader_id, matched_index};
+use crate::metrics::{Metrics, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 
@@ -22,23 +23,45 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long an unfit node without a leader leaves the election to the others.
 const HEAD_START_US: u64 = 5_000_000;
 
-/// The leader counts as unreachable after this many polls (five seconds) without a call.
-const UNCALLED_POLLS: u32 = 20;
-/// It then waits this many (a minute) before it tries again. The others may be unable to elect one
-/// of themselves, and each attempt stops writes for an election.
-const UNCALLED_RETRY_POLLS: u32 = 240;
+/// The leader hands over if another voter has had more contacts for this long. After a fault, the
+/// links return up to four seconds apart, because a dead connection has to time out first.
+const OUTRANKED_AFTER: Duration = Duration::from_secs(5);
+/// The same if its own contacts are no quorum, so that most members cannot write.
+const ISOLATED_AFTER: Duration = Duration::from_secs(1);
+/// It then waits this long before it tries again. The other voter may fail to take over, and each
+/// attempt stops writes for an election.
+const OUTRANKED_RETRY: Duration = Duration::from_secs(60);
 
-/// Counts the polls in which the other voters have answered heartbeats, but none has called. A
-/// firewall that blocks only incoming connections does that, and no follower can forward a write.
+const SLOW_DISK: &str = "this node's disk is much slower than the others'";
+const BAD_LINKS: &str =
+    "some members can talk with another voter, but not with this node; check its firewall and the network";
+
+/// Detects that the network keeps some members from talking with the leader, but not with another
+/// voter. A firewall that blocks only the leader's incoming connections does that too.
 #[derive(Default)]
-struct Uncalled(u32);
+struct Outranked {
+    since: Option<Instant>,
+    tried: Option<Instant>,
+}
 
-impl Uncalled {
-    /// Returns whether to hand over now.
-    fn poll(&mut self, was_called: bool, are_heard: bool) -> bool {
-        self.0 = if was_called { 0 } else { self.0.wrapping_add(are_heard.into()) };
-        are_heard && self.0 % UNCALLED_RETRY_POLLS == UNCALLED_POLLS
+impl Outranked {
+    /// Returns whether to hand over now. `patience` is `None` while that would do more harm.
+    fn poll(&mut self, now: Instant, is_outranked: bool, patience: Option<Duration>) -> bool {
+        self.since = is_outranked.then(|| self.since.unwrap_or(now));
+        let has_lasted = self.since.zip(patience).is_some_and(|(since, patience)| now - since >= patience);
+        let is_due = has_lasted && self.tried.is_none_or(|at| now - at >= OUTRANKED_RETRY);
+        self.tried = is_due.then_some(now).or(self.tried);
+        is_due
     }
+}
+
+/// Returns for how long this leader stays although another voter has more contacts.
+fn patience(running: &Running) -> Option<Duration> {
+    if running.contacts.count().is_none() {
+        return Some(ISOLATED_AFTER);
+    }
+    // A snapshot can fill a slow link so that no poll passes. The next leader would only restart it.
+    running.apply.pins.lowest().is_none().then_some(OUTRANKED_AFTER)
 }
 
 /// Detects that the local disk lags behind the followers' disks.
@@ -72,35 +95,27 @@ fn majority_index(metrics: &Metrics, me: u64) -> Option<u64> {
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
     let (weak_inner, weak_running) = (Arc::downgrade(inner), Arc::downgrade(running));
     inner.spawn(async move {
-        let (mut disk, mut uncalled, mut tried) = (DiskLag::default(), Uncalled::default(), None::<Instant>);
+        let (mut disk, mut outranked, mut tried) = (DiskLag::default(), Outranked::default(), None::<Instant>);
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let (Some(inner), Some(running)) = (weak_inner.upgrade(), weak_running.upgrade()) else { return };
             running.raft.runtime_config().elect(inner.may_campaign(&running));
-            let (metrics, was_polled) = (running.metrics(), running.was_polled.swap(false, Ordering::Relaxed));
+            let metrics = running.metrics();
             if leader_id(&metrics) != Some(running.id) {
-                disk = DiskLag::default();
-                // Otherwise the count goes on if this node is elected again.
-                if was_polled {
-                    uncalled = Uncalled::default();
-                }
+                (disk, outranked.since) = (DiskLag::default(), None);
                 continue;
             }
             let late =
                 disk.poll(metrics.last_log_index, running.log.durable_index(), majority_index(&metrics, running.id));
-            let is_unreachable =
-                uncalled.poll(was_polled, hears_successors(&metrics, running.contact_timeout(), |_| true));
-            let why = inner.reason_to_hand_over(&running, late);
-            let Some(why) =
-                why.or(is_unreachable.then_some("no node can call this one; check its firewall and the network"))
-            else {
-                continue;
+            let unfitness = inner.unfitness(&running).or(late.then_some(SLOW_DISK));
+            let better = running.contacts.better();
+            let (why, target) = match unfitness {
+                _ if outranked.poll(Instant::now(), better.is_some(), patience(&running)) => (BAD_LINKS, better),
+                Some(why) if tried.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL) => (why, running.successor()),
+                _ => continue,
             };
-            if tried.is_some_and(|at| at.elapsed() < RETRY_INTERVAL) {
-                continue;
-            }
             tried = Some(Instant::now());
-            let Some(target) = running.successor() else { continue };
+            let Some(target) = target else { continue };
             tracing::warn!(why, "handing leadership over");
             if inner.hand_to(&running, target).await.is_err() {
                 return;
@@ -110,18 +125,6 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
 }
 
 impl Inner {
-    fn reason_to_hand_over(&self, running: &Running, is_disk_late: bool) -> Option<&'static str> {
-        if running.clocks.status().is_some_and(|status| status.is_off()) {
-            Some("this node's clock is off")
-        } else if self.machine.is_incomplete() {
-            Some("this node lacks a part of the directory")
-        } else if self.diverged.load(Ordering::Acquire) {
-            Some("this node's data differs from the majority's")
-        } else {
-            is_disk_late.then_some("this node's disk is much slower than the others'")
-        }
-    }
-
     /// Returns whether this node may start an election.
     pub(super) fn may_campaign(&self, running: &Running) -> bool {
         // An unfit node can usually rely on a fit one being elected.
@@ -152,11 +155,15 @@ mod tests {
     }
 
     #[test]
-    fn an_uncalled_leader_tries_to_hand_over_once_a_minute() {
-        let mut uncalled = Uncalled::default();
-        assert!((0..500).all(|poll| !uncalled.poll(poll % 8 == 0, true)));
-        assert!(!uncalled.poll(true, true) && (0..500).all(|_| !uncalled.poll(false, false)));
-        assert_eq!((1..=500).filter(|_| uncalled.poll(false, true)).collect::<Vec<_>>(), [20, 260, 500]);
+    fn an_outranked_leader_tries_to_hand_over_once_a_minute() {
+        let (start, mut outranked) = (Instant::now(), Outranked::default());
+        let mut due = |seconds: std::ops::Range<u64>, is_outranked: fn(u64) -> bool, patience| -> Vec<u64> {
+            seconds.filter(|at| outranked.poll(start + Duration::from_secs(*at), is_outranked(*at), patience)).collect()
+        };
+        assert_eq!(due(0..100, |at| at % 5 != 4, Some(OUTRANKED_AFTER)), [0; 0]);
+        assert_eq!(due(100..200, |_| true, Some(OUTRANKED_AFTER)), [105, 165]);
+        assert_eq!(due(200..300, |_| true, None), [0; 0]);
+        assert_eq!(due(300..310, |_| true, Some(OUTRANKED_AFTER)), [300]);
     }
 
     #[test]

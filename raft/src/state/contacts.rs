@@ -1,0 +1,73 @@
+//! Counts the members with which this node can talk in both directions.
+//!
+//! Every member polls the voters' clocks, so those calls show which links work. A member that
+//! cannot talk with the leader neither writes nor receives the log, however many others it reaches.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use tokio::time::{Duration, Instant};
+
+use crate::metrics::{Metrics, is_quorum};
+
+/// How long a call counts. A member polls every second, or every two if a voter does not answer.
+const CONTACT_AGE_MAX: Duration = Duration::from_secs(3);
+
+/// When each member was last heard in one direction.
+#[derive(Default)]
+struct Heard(BTreeMap<u64, Instant>);
+
+impl Heard {
+    fn forget_old(&mut self, now: Instant) {
+        self.0.retain(|_, at| now.saturating_duration_since(*at) < CONTACT_AGE_MAX);
+    }
+}
+
+#[derive(Default)]
+struct State {
+    callers: Heard,
+    answerers: Heard,
+    count: Option<u32>,
+    better: Option<u64>,
+}
+
+#[derive(Default)]
+pub(crate) struct Contacts(Mutex<State>);
+
+impl Contacts {
+    /// Records that member `id` has polled this node.
+    pub fn called_by(&self, id: u64) {
+        self.0.lock().callers.0.insert(id, Instant::now());
+    }
+
+    /// Records a poll of the other voters. `answers` has the count of each one that has answered.
+    pub fn polled(&self, metrics: &Metrics, answers: &[(u64, Option<u32>)]) {
+        let (mut state, now) = (self.0.lock(), Instant::now());
+        state.answerers.0.extend(answers.iter().map(|(id, _)| (*id, now)));
+        state.answerers.forget_old(now);
+        state.callers.forget_old(now);
+        let membership = metrics.membership_config.membership();
+        // Nobody polls a member without a vote, so only its calls can show the link.
+        let is_polled = |id| membership.voter_ids().any(|voter| voter == id);
+        let is_linked = |id| {
+            id == metrics.id
+                || (state.callers.0.contains_key(&id) && (state.answerers.0.contains_key(&id) || !is_polled(id)))
+        };
+        let linked = membership.nodes().filter(|(id, _)| is_linked(**id)).count();
+        let count = u32::try_from(linked).ok().filter(|_| is_quorum(metrics, is_linked));
+        let best = answers.iter().max_by_key(|(_, theirs)| *theirs).filter(|(_, theirs)| *theirs > count);
+        (state.count, state.better) = (count, best.map(|(id, _)| *id));
+    }
+
+    /// Returns the number of linked members, including this one. Returns `None` if they are no
+    /// quorum.
+    pub fn count(&self) -> Option<u32> {
+        self.0.lock().count
+    }
+
+    /// Returns the voter with the highest count, if that exceeds this node's. Leadership that
+    /// follows this never moves in a circle.
+    pub fn better(&self) -> Option<u64> {
+        self.0.lock().better
+    }
+}
