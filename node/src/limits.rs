@@ -73,6 +73,9 @@ pub const MESSAGE_BYTES_FREE: usize = 16 << 10;
 /// A client that pauses for this long during a large message is disconnected, because other
 /// clients may be waiting for the memory.
 pub const LARGE_MESSAGE_STALL: Duration = Duration::from_secs(10);
+/// A large response that takes this long to send leaves its share of the pool to others. Most have
+/// left by then, and parking one evicts pages from the cache.
+pub const PARK_AFTER: Duration = Duration::from_millis(250);
 /// The minimum transfer rate of a large message. A slower client is disconnected too.
 pub const LARGE_MESSAGE_BYTES_PER_SECOND: usize = 64 << 10;
 /// Responses are buffered up to this size, at which the system call is cheap compared with filling

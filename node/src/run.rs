@@ -160,11 +160,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     let reads = Reads::new(cluster.clone(), directory.clone());
     let writes = Writes::new(cluster.clone(), &config.name, &*randomness);
     let activity = Arc::new(Activity::default());
-    let capacity = connection_capacity(
-        &config,
-        descriptors::connections(descriptors::limit(), clients.reactors()),
-        certificates.ldap.is_some(),
-    );
+    let capacity = connection_capacity(&config, clients.reactors(), certificates.ldap.is_some());
     let connections = capacity.budgeted + capacity.lean;
 
     let (stop, stopped) = watch::channel(false);
@@ -191,6 +187,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
         activity: activity.clone(),
         connections: capacity,
         large_messages_bytes: config.budget.large_messages_bytes(),
+        parked_bytes: config.budget.parked_bytes(),
         unsent_bytes: config.budget.unsent_bytes(),
         held_bytes: config.budget.held_bytes(),
         long_search_bytes: config.budget.loan_bytes(),
@@ -394,9 +391,10 @@ fn stopped_early(fetcher: &Fetcher) -> Result<(), RunError> {
 }
 
 /// Returns how many LDAP connections the memory allows, up to `sockets`.
-fn connection_capacity(config: &Config, sockets: usize, tls: bool) -> ldap::Capacity {
+fn connection_capacity(config: &Config, reactors: usize, tls: bool) -> ldap::Capacity {
     let budgeted = config.budget.connections_max(tls);
-    let all = sockets.min(budgeted + config.budget.lean_connections_max(tls));
+    let memory_allows = budgeted + config.budget.lean_connections_max(tls);
+    let all = descriptors::connections(descriptors::limit(), reactors, memory_allows).min(memory_allows);
     let budgeted = budgeted.min(limits::CONNECTIONS_BUDGETED).min(all);
     ldap::Capacity { budgeted, lean: all - budgeted, bytes_each: connection_bytes(tls) as usize }
 }

@@ -1,6 +1,6 @@
 //! The memory that a node takes for entries far larger than a page.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
@@ -90,6 +90,42 @@ fn add_portrait(client: &mut Client, dn: &str, photo: &str) {
 fn assert_photo(client: &mut Client, dn: &str, photo: &str) {
     let found = client.search(&search(dn, "(sn=x)")).expect("an answer").ok();
     assert!(found.entries[0].values("jpegPhoto") == [photo], "{dn} has another photo");
+}
+
+#[test]
+fn a_client_that_stops_reading_a_photo_holds_up_nobody() {
+    let (cluster, mut client) = start_with_suffix(MEMORY_MIB);
+    let (node, dn, photo) = (&cluster.nodes[0], format!("cn=portrait,{SUFFIX}"), "p".repeat(15_000_000));
+    add_portrait(&mut client, &dn, &photo);
+    let mut stalled = Client::admin(node.ldap).expect("a connection");
+    let id = stalled.send_search(&search(&dn, "(sn=x)")).expect("a connection");
+    // The stalled client may keep its connection for four minutes.
+    client.set_timeout(Duration::from_secs(60));
+    (0..3).for_each(|_| assert_photo(&mut client, &dn, &photo));
+    assert!(stalled.receive_found(id).expect("an answer").ok().entries[0].values("jpegPhoto") == [photo]);
+    node.assert_peak_within(MEMORY_MIB);
+}
+
+#[test]
+fn a_dump_and_a_backup_of_a_large_photo_stay_within_the_memory_limit() {
+    let (cluster, mut client) = start_with_suffix(MEMORY_MIB);
+    // The small photos fill the page cache.
+    for (number, bytes) in [200_000; 300].into_iter().chain([15_000_000]).enumerate() {
+        add_portrait(&mut client, &format!("cn={number},{SUFFIX}"), &noise(number as u64, bytes));
+    }
+    let (node, copy) = (&cluster.nodes[0], cluster.path().join("copy"));
+    let copy = copy.to_str().expect("UTF-8");
+    node.admin_ok(&["dump", "-o", copy]);
+    node.admin_ok(&["backup", copy]);
+    println!("peak {} MiB", node.resident_peak_bytes() / MIB);
+    node.assert_peak_within(MEMORY_MIB);
+}
+
+/// Returns text that hardly compresses, and that LDIF has to encode.
+fn noise(seed: u64, bytes: usize) -> String {
+    let states =
+        std::iter::successors(Some(seed), |state| Some(state.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1)));
+    states.take(bytes).map(|state| char::from((state >> 57) as u8)).collect()
 }
 
 #[test]

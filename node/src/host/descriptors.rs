@@ -30,10 +30,11 @@ pub fn limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Returns how many LDAP connections the node can accept without using its reserve.
-pub fn connections(descriptors: u64, reactors: usize) -> usize {
+/// Returns how many LDAP connections the node can accept without using its reserve. Warns if
+/// that is far fewer than `memory_allows`.
+pub fn connections(descriptors: u64, reactors: usize, memory_allows: usize) -> usize {
     let reserve = RESERVE + PER_REACTOR * reactors.saturating_sub(REACTORS_IN_RESERVE) as u64;
-    let wanted = limits::CONNECTIONS_BUDGETED as u64;
+    let wanted = limits::CONNECTIONS_BUDGETED.min(memory_allows) as u64;
     let possible = descriptors.saturating_sub(reserve).max(CONNECTIONS_MIN);
     if possible < wanted {
         tracing::warn!(
@@ -52,9 +53,9 @@ mod tests {
 
     #[test]
     fn clients_never_take_the_descriptors_of_the_log() {
-        assert_eq!(connections(1024, 2), 768);
-        assert_eq!(connections(1024, 64), 488);
-        assert_eq!(connections(100, 2), 16);
-        assert_eq!(connections(u64::MAX, 2), limits::CONNECTIONS);
+        assert_eq!(connections(1024, 2, usize::MAX), 768);
+        assert_eq!(connections(1024, 64, usize::MAX), 488);
+        assert_eq!(connections(100, 2, usize::MAX), 16);
+        assert_eq!(connections(u64::MAX, 2, usize::MAX), limits::CONNECTIONS);
     }
 }

@@ -137,6 +137,11 @@ impl Budget {
         self.arena_bytes / 3 * 2
     }
 
+    /// Returns how much large responses may borrow from the page cache while they wait to be read.
+    pub fn parked_bytes(&self) -> u64 {
+        self.arena_bytes / 3
+    }
+
     /// Returns the budget for recent log entries that are cached for replication.
     pub fn log_tail_bytes(&self) -> u64 {
         (self.commands_bytes / 8).min(LOG_TAIL_MAX_BYTES)

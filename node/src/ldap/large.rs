@@ -2,6 +2,9 @@
 //!
 //! A connection reserves memory from a bounded pool before it receives or builds a large message.
 //! When the pool is exhausted, messages wait their turn instead of using more memory.
+//!
+//! A finished response that its client is slow to read is *parked*. Its memory then comes from the
+//! page cache, so that the others need not wait for that client.
 
 use std::sync::Arc;
 
@@ -30,13 +33,13 @@ pub struct LargePermit {
     bytes: usize,
     /// What the pool lacks for an oversized message.
     missing_bytes: usize,
-    _loan: Option<Loan>,
+    loan: Option<Loan>,
 }
 
 impl LargePermit {
     /// Takes what the pool lacks from the page cache.
     pub fn borrowing(self, view: &ReadView) -> LargePermit {
-        LargePermit { _loan: view.store().lend(self.missing_bytes), ..self }
+        LargePermit { loan: view.store().lend(self.missing_bytes), ..self }
     }
 
     /// Returns the size of the message that the permit covers.
@@ -50,6 +53,8 @@ pub struct LargeMessages {
     anonymous: Pool,
     moderate: Pool,
     bound: Pool,
+    /// Bounds what parked responses borrow, because large changes need loans too.
+    parked: Pool,
 }
 
 struct Pool {
@@ -65,14 +70,15 @@ impl Pool {
 }
 
 impl LargeMessages {
-    /// Divides `bytes` among the pools.
-    pub fn new(bytes: u64) -> LargeMessages {
-        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+    /// Divides `bytes` among the pools. Parked responses may borrow `parked_bytes` more.
+    pub fn new(bytes: u64, parked_bytes: u64) -> LargeMessages {
+        let [bytes, parked_bytes] = [bytes, parked_bytes].map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         let (anonymous, moderate) = (bytes / ANONYMOUS_SHARE, bytes / MODERATE_SHARE);
         LargeMessages {
             anonymous: Pool::new(anonymous),
             moderate: Pool::new(moderate),
             bound: Pool::new(bytes - anonymous - moderate),
+            parked: Pool::new(parked_bytes),
         }
     }
 
@@ -89,7 +95,22 @@ impl LargeMessages {
         let units = u32::try_from(units).expect("a pool has at most 2^32 units");
         let permit = pool.units.clone().acquire_many_owned(units).await.expect("the semaphore is never closed");
         let missing_bytes = bytes.saturating_mul(copies).saturating_sub(pool.units_max * UNIT_BYTES);
-        LargePermit { _permit: permit, bytes, missing_bytes, _loan: None }
+        LargePermit { _permit: permit, bytes, missing_bytes, loan: None }
+    }
+
+    /// Exchanges `permit` for one that covers a finished response of `bytes`, and takes nothing
+    /// from the other pools. Returns `false` if there is no room.
+    pub fn park(&self, permit: &mut LargePermit, bytes: usize, view: &ReadView) -> bool {
+        let units = u32::try_from(bytes.next_multiple_of(Loan::UNIT_BYTES) / UNIT_BYTES).unwrap_or(u32::MAX);
+        let Ok(units) = self.parked.units.clone().try_acquire_many_owned(units) else { return false };
+        // The old loan was for copies that are gone, and may have exhausted the cache.
+        permit.loan = None;
+        let Some(loan) = view.store().lend_all(bytes) else {
+            permit.loan = view.store().lend(permit.missing_bytes);
+            return false;
+        };
+        *permit = LargePermit { _permit: units, bytes, missing_bytes: 0, loan: Some(loan) };
+        true
     }
 }
 
@@ -100,7 +121,7 @@ mod tests {
 
     #[test]
     fn an_oversized_message_takes_its_whole_pool() {
-        let large = LargeMessages::new(20 << 20);
+        let large = LargeMessages::new(20 << 20, 0);
         let first = large.take(false, 1 << 30, RECEIVED_COPIES).now_or_never().unwrap();
         assert_eq!(first.bytes(), 1 << 30);
         assert!(large.take(false, 1 << 20, 1).now_or_never().is_none());

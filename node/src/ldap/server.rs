@@ -33,6 +33,8 @@ pub struct ServerParts {
     pub connections: Capacity,
     /// The memory budget for [`LargeMessages`].
     pub large_messages_bytes: u64,
+    /// The memory that large responses may borrow while their clients do not read.
+    pub parked_bytes: u64,
     /// The memory budget for responses that slow clients have not read yet.
     pub unsent_bytes: u64,
     /// The memory budget for [`Held`].
@@ -84,7 +86,7 @@ impl Server {
             activity,
             lane: Lane::new(cores),
             handshakes: Queue::new(cores),
-            large: LargeMessages::new(parts.large_messages_bytes),
+            large: LargeMessages::new(parts.large_messages_bytes, parts.parked_bytes),
             unsent: Unsent::new(parts.unsent_bytes),
             idle: IdleConnections::default(),
             held: Held::new(parts.held_bytes),

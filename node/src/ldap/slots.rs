@@ -79,7 +79,7 @@ impl Slots {
         static FULL: Repeats = Repeats::none();
         if FULL.due().is_some() {
             tracing::warn!(
-                "all {} LDAP connections are in use, so idle ones are closed; more memory and open files allow up to {}, and more nodes share the clients",
+                "all {} LDAP connections are in use, so new clients wait until idle ones can be closed; more memory and open files allow up to {}, and more nodes share the clients",
                 self.capacity.budgeted + self.capacity.lean,
                 limits::CONNECTIONS
             );

@@ -18,12 +18,21 @@ pub struct Loan {
 }
 
 impl Loan {
+    /// A loan is a multiple of this size.
+    pub const UNIT_BYTES: usize = BLOCK_BYTES << MAX_ORDER;
+
     pub(crate) fn take(shared: &Arc<Shared>, bytes: usize) -> Option<Loan> {
-        if bytes < LOAN_BYTES_MIN.max(shared.cache.arena_bytes() / LOAN_SHARE_MIN) {
-            return None;
-        }
-        let runs = (0..bytes.div_ceil(BLOCK_BYTES << MAX_ORDER)).map_while(|_| shared.cache.lend()).collect();
-        Some(Loan { shared: shared.clone(), runs })
+        let is_worthwhile = bytes >= LOAN_BYTES_MIN.max(shared.cache.arena_bytes() / LOAN_SHARE_MIN);
+        is_worthwhile.then(|| Loan::up_to(shared, bytes))
+    }
+
+    pub(crate) fn take_all(shared: &Arc<Shared>, bytes: usize) -> Option<Loan> {
+        Some(Loan::up_to(shared, bytes)).filter(|loan| loan.runs.len() * Loan::UNIT_BYTES >= bytes)
+    }
+
+    fn up_to(shared: &Arc<Shared>, bytes: usize) -> Loan {
+        let runs = (0..bytes.div_ceil(Loan::UNIT_BYTES)).map_while(|_| shared.cache.lend()).collect();
+        Loan { shared: shared.clone(), runs }
     }
 }
 

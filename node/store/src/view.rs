@@ -58,6 +58,11 @@ impl View {
         Loan::take(&self.shared, bytes)
     }
 
+    /// Works like [`View::lend`] for any amount, but returns `None` unless the cache spares it all.
+    pub fn lend_all(&self, bytes: usize) -> Option<Loan> {
+        Loan::take_all(&self.shared, bytes)
+    }
+
     /// Returns the trees of this version in ascending order.
     pub fn trees(&self) -> Result<Vec<TreeId>, StoreError> {
         Ok(self.version.roots.iter().map(|root| TreeId(root.tree)).collect())

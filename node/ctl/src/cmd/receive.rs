@@ -43,7 +43,10 @@ impl Source<'_> {
                 Err(_) => return Err(self.timed_out()),
                 Ok(Err(status)) => return Err(CtlError::of_read(&status)),
                 Ok(Ok(None)) => {
-                    let text = format!("the node ended the {} early; it is incomplete", self.what);
+                    let text = format!(
+                        "the node ended the {} early; it is incomplete, and the node's log says why",
+                        self.what
+                    );
                     return Err(CtlError::Unreachable(text));
                 }
                 Ok(Ok(Some(reply))) => reply,

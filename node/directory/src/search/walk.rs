@@ -51,6 +51,8 @@ impl<'a> WalkedEntry<'a> {
         let Some(size) = attribute.out_of_line() else {
             return attribute.values().try_for_each(visit);
         };
+        // The values pass through memory one at a time.
+        let _loan = self.view.store.lend(size.bytes as usize / (size.count as usize).max(1));
         let mut count = 0;
         let mut failed = None;
         out_of_line::any_of(&self.view.store, self.id, attribute, |value| {

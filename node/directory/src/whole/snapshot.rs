@@ -13,7 +13,7 @@ use crate::state::applied::{Applied, label};
 use crate::state::counters::{LoadUnderWay, State};
 use crate::tree::position::LogPosition;
 use crate::tree::tables::{self, META};
-use bindery_store::{FileSystem, Store, StoreOptions, TreeId, View};
+use bindery_store::{FileSystem, Loan, Store, StoreOptions, TreeId, View};
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
@@ -36,8 +36,11 @@ pub struct SnapshotReader {
     trees: Vec<TreeId>,
     /// The current tree and the last key read from it.
     at: Option<(TreeId, Vec<u8>)>,
-    /// Encoded bytes that have not been returned yet.
+    /// Encoded bytes. Those from `returned` onwards have not been returned yet.
     pending: Vec<u8>,
+    returned: usize,
+    /// Makes room for a large value, for as long as it is pending.
+    loan: Option<Loan>,
     /// `None` once the whole bundle has been encoded.
     framer: Option<Framer>,
 }
@@ -47,7 +50,7 @@ impl SnapshotReader {
         let mut trees = view.trees()?;
         trees.sort_by_key(|tree| std::cmp::Reverse(tree.0));
         let framer = Some(Framer::new(&about(applied.position)));
-        Ok(SnapshotReader { view, applied, trees, at: None, pending: bundle::head(1), framer })
+        Ok(SnapshotReader { view, applied, trees, at: None, pending: bundle::head(1), returned: 0, loan: None, framer })
     }
 
     /// Returns the log position and membership of the snapshot.
@@ -61,20 +64,23 @@ impl SnapshotReader {
     /// Fails if the store cannot be read.
     pub fn next_chunk(&mut self, max_bytes: usize) -> Result<Option<Vec<u8>>, DirectoryError> {
         let max_bytes = max_bytes.max(1);
-        while self.pending.len() < max_bytes && self.framer.is_some() {
-            self.fill(max_bytes)?;
+        if self.pending.len() - self.returned < max_bytes {
+            self.pending = self.pending.split_off(std::mem::take(&mut self.returned));
+            self.loan = None;
+            while self.pending.len() < max_bytes && self.framer.is_some() {
+                self.fill(max_bytes)?;
+            }
         }
-        if self.pending.is_empty() {
-            return Ok(None);
-        }
-        let rest = self.pending.split_off(max_bytes.min(self.pending.len()));
-        Ok(Some(std::mem::replace(&mut self.pending, rest)))
+        let rest = &self.pending[self.returned..];
+        let chunk = rest[..max_bytes.min(rest.len())].to_vec();
+        self.returned += chunk.len();
+        Ok(Some(chunk).filter(|chunk| !chunk.is_empty()))
     }
 
     /// Encodes records until `max_bytes` are pending or the current tree ends. Ends the bundle if
     /// no tree is left.
     fn fill(&mut self, max_bytes: usize) -> Result<(), DirectoryError> {
-        let SnapshotReader { view, trees, at, pending, framer, .. } = self;
+        let SnapshotReader { view, trees, at, pending, loan, framer, .. } = self;
         let (tree, after) = match at.take() {
             Some((tree, last)) => (tree, Some(last)),
             None => match trees.pop() {
@@ -89,12 +95,19 @@ impl SnapshotReader {
             },
         };
         let Some(framer) = framer else { return Ok(()) };
-        let mut cursor = view.cursor(tree);
+        let mut cursor = view.cursor(tree).keys_only();
         let mut found = match &after {
             None => cursor.seek_first()?,
             Some(last) => cursor.seek(last)? && (cursor.key() != last.as_slice() || cursor.next()?),
         };
         while found {
+            let value_bytes = cursor.value_bytes()?;
+            if value_bytes >= Loan::UNIT_BYTES {
+                // The cursor has one copy, and `pending` gets another.
+                *loan = view.lend(2 * value_bytes);
+                pending.reserve(value_bytes + Loan::UNIT_BYTES);
+            }
+            cursor.load_value()?;
             let Ok(()) = framer.push(tree, cursor.key(), cursor.value(), |items| seal_into(pending, items));
             if pending.len() >= max_bytes {
                 *at = Some((tree, cursor.key().to_vec()));

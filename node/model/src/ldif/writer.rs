@@ -8,20 +8,23 @@ use base64::engine::general_purpose::STANDARD;
 /// RFC 2849 does not prescribe a width. Other LDAP tools fold at 76 columns.
 const LINE_COLUMNS: usize = 76;
 
-/// Input bytes per base64 chunk. A multiple of 3, so that only the last chunk has padding.
-const ENCODE_PIECE_BYTES: usize = 3 << 10;
+/// A value is written in pieces of this size, so that a photo needs no copy. It is a multiple of 3,
+/// so that only the last piece has padding in base64.
+const PIECE_BYTES: usize = 3 << 10;
 
 /// Writes LDIF records. The methods fail only if the underlying writer does.
 pub struct Writer<W> {
     output: W,
-    /// Buffer for the current line, before folding.
+    /// The part of the current value's lines that has not been written yet.
     line: Vec<u8>,
+    /// The free columns in the last of those lines.
+    room: usize,
     wraps: bool,
 }
 
 impl<W: Write> Writer<W> {
     pub fn new(output: W) -> Self {
-        Self { output, line: Vec::new(), wraps: true }
+        Self { output, line: Vec::new(), room: LINE_COLUMNS, wraps: true }
     }
 
     /// Sets whether long lines are folded, which is the default.
@@ -37,24 +40,26 @@ impl<W: Write> Writer<W> {
     /// Writes one value, in base64 if necessary. `description` is written verbatim.
     pub fn attribute(&mut self, description: &str, value: &[u8]) -> io::Result<()> {
         self.line.clear();
-        self.line.extend_from_slice(description.as_bytes());
-        if value.is_empty() {
-            self.line.push(b':');
-            return self.fold();
-        }
-        if is_safe_string(value) {
-            self.line.extend_from_slice(b": ");
-            self.line.extend_from_slice(value);
-        } else {
-            self.line.extend_from_slice(b":: ");
-            let mut encoded = [0u8; ENCODE_PIECE_BYTES / 3 * 4];
-            for piece in value.chunks(ENCODE_PIECE_BYTES) {
-                // This cannot fail, because the buffer is large enough for any chunk.
+        self.room = LINE_COLUMNS;
+        let is_plain = is_safe_string(value);
+        self.put(description.as_bytes())?;
+        self.put(match value {
+            [] => b":",
+            _ if is_plain => b": ",
+            _ => b":: ",
+        })?;
+        for piece in value.chunks(PIECE_BYTES) {
+            if is_plain {
+                self.put(piece)?;
+            } else {
+                let mut encoded = [0u8; PIECE_BYTES / 3 * 4];
+                // This cannot fail, because the buffer is large enough for any piece.
                 let length = STANDARD.encode_slice(piece, &mut encoded).map_err(io::Error::other)?;
-                self.line.extend_from_slice(&encoded[..length]);
+                self.put(&encoded[..length])?;
             }
         }
-        self.fold()
+        self.line.push(b'\n');
+        self.output.write_all(&self.line)
     }
 
     /// Ends the record with a blank line.
@@ -80,18 +85,21 @@ impl<W: Write> Writer<W> {
         &mut self.output
     }
 
-    fn fold(&mut self) -> io::Result<()> {
-        if self.line.len() <= LINE_COLUMNS || !self.wraps {
-            self.line.push(b'\n');
-            return self.output.write_all(&self.line);
+    /// Continues the current line, and folds it where it is full.
+    fn put(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while self.wraps && bytes.len() > self.room {
+            let (fitting, rest) = bytes.split_at(self.room);
+            self.line.extend_from_slice(fitting);
+            self.line.extend_from_slice(b"\n ");
+            (bytes, self.room) = (rest, LINE_COLUMNS - 1);
         }
-        let (first, rest) = self.line.split_at(LINE_COLUMNS);
-        self.output.write_all(first)?;
-        for piece in rest.chunks(LINE_COLUMNS - 1) {
-            self.output.write_all(b"\n ")?;
-            self.output.write_all(piece)?;
+        self.line.extend_from_slice(bytes);
+        self.room = self.room.saturating_sub(bytes.len());
+        if self.line.len() >= PIECE_BYTES {
+            self.output.write_all(&self.line)?;
+            self.line.clear();
         }
-        self.output.write_all(b"\n")
+        Ok(())
     }
 }
 

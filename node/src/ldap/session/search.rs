@@ -1,15 +1,17 @@
 //! Runs a search slice by slice, and watches its connection in between.
 
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use bindery_wire::{ResponseTag, frame};
 use futures_util::FutureExt;
 use tokio::io::AsyncReadExt;
+use tokio::time::timeout;
 
 use super::{End, Session, large_message_time};
 use crate::host::client_threads;
 use crate::ldap::dispatch::{self, Interruption};
-use crate::ldap::large::SENT_COPIES;
+use crate::ldap::large::{LargePermit, SENT_COPIES};
 use crate::ldap::op::query::{Slice, Sliced};
 use crate::ldap::respond::{self, Answer};
 use crate::limits;
@@ -91,13 +93,28 @@ impl Session {
                 pause = server.lane.pause(began.elapsed(), mark);
             }
             // The large entry is now in the output buffer. Send it before releasing its permit.
-            if outgoing.is_some() {
-                // Enforce the minimum rate, because other clients may be waiting for the memory.
-                let outcome = search.wait(self.flush_within(large_message_time(self.connection.output.len()))).await;
+            if let Some(permit) = outgoing {
+                let outcome = search.wait(self.send_large(permit)).await;
                 self.sent(search, &slice, outcome)?;
                 search.query().allow_large(0);
             }
         }
+    }
+
+    /// Sends the output, for which `permit` has reserved memory. Parks it if the client is slow.
+    async fn send_large(&mut self, mut permit: LargePermit) -> Result<(), End> {
+        let (server, output) = (self.connection.server.clone(), &self.connection.output);
+        // Anonymous clients wait only for each other, and must not shrink the page cache.
+        let (mut may_park, held_bytes) = (!self.connection.is_anonymous(), output.capacity());
+        // Enforce the minimum rate, because other clients may be waiting for the memory.
+        let mut sending = pin!(self.flush_within(large_message_time(output.len())));
+        while may_park {
+            if let Ok(outcome) = timeout(limits::PARK_AFTER, &mut sending).await {
+                return outcome;
+            }
+            may_park = !server.large.park(&mut permit, held_bytes, &server.reads.latest());
+        }
+        sending.await
     }
 
     /// Reads any available input without blocking.
