@@ -15,7 +15,7 @@
 #   BINDERY_IMAGE      image to run, built from source if it is missing [bindery:latest]
 #   BINDERY_BUILD      "optimised" takes over twice as long to build, and runs faster [plain]
 #
-# Optional services, enabled with --profile NAME before "up":
+# Optional services, enabled by a line such as COMPOSE_PROFILES=backup,lb in .env:
 #   five          two more nodes, to be added with "member add"
 #   lb            HAProxy on ports 389 and 636
 #   backup        daily backups in the volume "backups"; keeps the last seven

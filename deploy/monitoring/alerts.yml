@@ -16,6 +16,20 @@ groups:
         annotations:
           summary: "The cluster has no leader and cannot accept writes"
           description: "No majority of the voters can reach each other, or a rebooted node is waiting for one that is down. Reads return the last applied state."
+      - alert: BinderyOldClusterRuns
+        expr: max(bindery_raft_foreign_caller) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A node of another cluster takes these nodes for its members"
+          description: "After a restore or a recovery, the old nodes serve old data, and may take writes that this cluster never sees."
+      - alert: BinderyMemberUnwatched
+        expr: max(sum without (votes) (bindery_raft_members)) > count(up{job="bindery"})
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus does not scrape all {{ $value }} members"
+          description: "No alert covers the others, and some alerts stay silent while one of them leads."
       - alert: BinderyNodeCutOff
         # BinderyReadsUnconfirmed misses a node that nobody reads from.
         expr: bindery_raft_leader_known == 0 and on () max(bindery_raft_leader_known) == 1

@@ -33,6 +33,36 @@ tests:
             exp_annotations:
               summary: "The cluster has no leader and cannot accept writes"
               description: "No majority of the voters can reach each other, or a rebooted node is waiting for one that is down. Reads return the last applied state."
+  - name: BinderyOldClusterRuns
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_foreign_caller{instance="a"}', values: "0x30"}
+      - {series: 'bindery_raft_foreign_caller{instance="b"}', values: "0x10 1x20"}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: BinderyOldClusterRuns, exp_alerts: []}
+      - eval_time: 14m
+        alertname: BinderyOldClusterRuns
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "A node of another cluster takes these nodes for its members"
+              description: "After a restore or a recovery, the old nodes serve old data, and may take writes that this cluster never sees."
+  - name: BinderyMemberUnwatched
+    interval: 1m
+    input_series:
+      - {series: 'up{job="bindery",instance="a"}', values: "1x90"}
+      - {series: 'up{job="bindery",instance="b"}', values: "0x90"}
+      - {series: 'bindery_raft_members{instance="a",votes="yes"}', values: "2x90"}
+      - {series: 'bindery_raft_members{instance="a",votes="no"}', values: "0x40 1x50"}
+    alert_rule_test:
+      - {eval_time: 60m, alertname: BinderyMemberUnwatched, exp_alerts: []}
+      - eval_time: 75m
+        alertname: BinderyMemberUnwatched
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Prometheus does not scrape all 3 members"
+              description: "No alert covers the others, and some alerts stay silent while one of them leads."
   - name: BinderyNodeCutOff
     interval: 1m
     input_series:

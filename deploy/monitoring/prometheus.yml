@@ -7,3 +7,4 @@ scrape_configs:
   - job_name: bindery
     static_configs:
       - targets: ["node1:18389", "node2:18389", "node3:18389"]
+      # - targets: ["node4:18389", "node5:18389"]

@@ -80,4 +80,7 @@ pub struct ClusterStatus {
     pub abstention: Option<String>,
     /// Whether the log has been waiting for the disk for longer than any working one takes.
     pub disk_hangs: bool,
+    /// Whether a node of another cluster keeps calling this one as its member. After a restore or
+    /// a recovery, that is a node of the old cluster.
+    pub has_foreign_caller: bool,
 }

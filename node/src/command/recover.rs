@@ -75,7 +75,7 @@ pub fn main(args: &RecoverArgs) -> u8 {
                 "{} is the only member of a new cluster, with everything up to log index {}\n\
                  list it in cluster.peers of the other nodes, and them in its own: without that, they may found an empty cluster\n\
                  start it; then empty the data directories of the other nodes and start them: they join automatically, \
-                 but a name that was once removed needs \"bindery member add\"",
+                 but a name that cluster.peers lacks, or that was once removed, needs \"bindery member add\"",
                 config.name,
                 grouped(index)
             ));

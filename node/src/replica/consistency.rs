@@ -42,6 +42,12 @@ pub fn majority(replicas: &[Replica]) -> Option<&[TreeDigest]> {
     known().find(|trees| known().filter(|other| other == trees).count() * 2 > replicas.len())
 }
 
+/// Returns the digests of the members that did reply, if they all agree.
+pub fn undisputed(replicas: &[Replica]) -> Option<&[TreeDigest]> {
+    let mut known = replicas.iter().filter_map(|replica| replica.trees.as_deref().ok());
+    known.next().filter(|first| known.all(|trees| trees == *first))
+}
+
 /// Returns the trees that differ or exist on only one side.
 pub fn differing(a: &[TreeDigest], b: &[TreeDigest]) -> Vec<TreeId> {
     let lacks = |all: &[TreeDigest], one: &TreeDigest| !all.contains(one);
@@ -181,6 +187,13 @@ mod tests {
         assert_eq!(majority_of(&[Some(&a), None, None]), None);
         assert_eq!(majority_of(&[Some(&a)]), Some(a.to_vec()));
         assert_eq!(majority_of(&[]), None);
+    }
+
+    #[test]
+    fn silent_members_dispute_nothing() {
+        let (a, b) = ([digest(1, 1)], [digest(1, 2)]);
+        assert_eq!(undisputed(&[None, Some(&a[..]), None, Some(&a)].map(replica)), Some(&a[..]));
+        assert_eq!(undisputed(&[None, Some(&a[..]), None, Some(&b)].map(replica)), None);
     }
 
     #[test]

@@ -58,7 +58,7 @@ impl View {
         Loan::take(&self.shared, bytes)
     }
 
-    /// Works like [`View::lend`] for any amount, but returns `None` unless the cache spares it all.
+    /// Works like [`View::lend`] for any amount, but returns `None` unless it gets all of it.
     pub fn lend_all(&self, bytes: usize) -> Option<Loan> {
         Loan::take_all(&self.shared, bytes)
     }

@@ -36,6 +36,7 @@ impl Inner {
             trouble: None,
             abstention: None,
             disk_hangs: false,
+            has_foreign_caller: false,
         };
         match phase {
             Phase::Joining(why) => status.trouble = Some(why),
@@ -84,6 +85,7 @@ impl Running {
         status.last_log = metrics.last_log_index;
         status.purged = metrics.purged.map(|id| id.index);
         status.disk_hangs = self.log.stall().elapsed() >= STALLED_AFTER;
+        status.has_foreign_caller = self.contacts.has_foreigner();
         status.joint = membership.get_joint_config().len() > 1;
         status.members = membership
             .nodes()

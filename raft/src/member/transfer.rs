@@ -25,7 +25,7 @@ fn target(running: &Running, metrics: &Metrics, name: &str) -> Result<u64, Strin
 /// answered a message sent after `since`: a node that has just died was also heard recently.
 fn obstacle(metrics: &Metrics, target: u64, since: Instant, index: Option<u64>) -> Option<&'static str> {
     if last_contact(metrics, target).is_none_or(|age| age > since.elapsed()) {
-        Some("does not answer; start it, or choose another node")
+        Some("does not answer the leader; start it, check the network, or choose another node")
     } else if matched_index(metrics, target) < index {
         Some("is behind; try again when \"bindery status\" shows no lag")
     } else {
@@ -62,7 +62,7 @@ impl Inner {
                 }
                 (Some(_), Some(why)) if Instant::now() >= end => {
                     let name = running.member_name(target).unwrap_or_default();
-                    return Outcome::Unknown(format!("leadership has not moved, because {name} {why}"));
+                    return Outcome::Unknown(format!("{name} has not taken over, because it {why}"));
                 }
                 _ if Instant::now() >= deadline => return Outcome::Unknown("leadership has not moved yet".into()),
                 (Some(_), None) if Instant::now() >= next_try => {

@@ -29,6 +29,11 @@ impl Envelope {
         request
     }
 
+    /// Returns whether a request is meant for a member of another cluster.
+    pub fn is_foreign(metadata: &MetadataMap, cluster_id: &[u8; 16]) -> bool {
+        metadata.get(CLUSTER).is_some_and(|named| *named != hex(cluster_id))
+    }
+
     /// Checks that a request is addressed to node `to` of this cluster, and returns the sender's
     /// id.
     pub fn check(metadata: &MetadataMap, cluster_id: &[u8; 16], to: u64) -> Result<u64, Status> {

@@ -29,7 +29,14 @@ impl Inner {
     /// Checks a request's recipient and sender. Returns the running state and the sender's id.
     pub(super) fn admit<T>(&self, request: &Request<T>) -> Result<(Arc<Running>, u64), Status> {
         let running = self.running().ok_or_else(|| refusal("this node is not a member yet"))?;
-        let from = Envelope::check(request.metadata(), &running.cluster_id, running.id)?;
+        let from = Envelope::check(request.metadata(), &running.cluster_id, running.id).inspect_err(|_| {
+            if Envelope::is_foreign(request.metadata(), &running.cluster_id) && running.contacts.called_by_foreigner() {
+                tracing::warn!(
+                    "a node of another cluster takes this one for its member; after a restore or a recovery, stop all \
+                     nodes of the old cluster and empty their data directories"
+                );
+            }
+        })?;
         if running.is_sole_member() && running.freshness.has_caught_up() {
             // Without TLS, the sender could be anyone who can reach the port.
             return Err(refusal("this node has no peers"));

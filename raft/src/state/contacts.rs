@@ -1,7 +1,7 @@
 //! Counts the members with which this node can talk in both directions.
 //!
 //! Every member polls the voters' clocks, so those calls show which links work. A member that
-//! cannot talk with the leader neither writes nor receives the log, however many others it reaches.
+//! cannot talk with the leader can neither write nor follow, whoever else it reaches.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +12,9 @@ use crate::metrics::{Metrics, is_quorum};
 
 /// How long a call counts. A member polls every second, or every two if a voter does not answer.
 const CONTACT_AGE_MAX: Duration = Duration::from_secs(3);
+/// How long a call from another cluster counts. Its nodes poll just as often, but may have to
+/// connect again.
+const FOREIGN_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// When each member was last heard in one direction.
 #[derive(Default)]
@@ -29,6 +32,8 @@ struct State {
     answerers: Heard,
     count: Option<u32>,
     better: Option<u64>,
+    /// The last call from a node of another cluster.
+    foreign: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -38,6 +43,16 @@ impl Contacts {
     /// Records that member `id` has polled this node.
     pub fn called_by(&self, id: u64) {
         self.0.lock().callers.0.insert(id, Instant::now());
+    }
+
+    /// Records a call from a node of another cluster. Returns whether it is the first in a while.
+    pub fn called_by_foreigner(&self) -> bool {
+        !is_recent(self.0.lock().foreign.replace(Instant::now()))
+    }
+
+    /// Returns whether a node of another cluster keeps calling.
+    pub fn has_foreigner(&self) -> bool {
+        is_recent(self.0.lock().foreign)
     }
 
     /// Records a poll of the other voters. `answers` has the count of each one that has answered.
@@ -70,4 +85,8 @@ impl Contacts {
     pub fn better(&self) -> Option<u64> {
         self.0.lock().better
     }
+}
+
+fn is_recent(foreign_call: Option<Instant>) -> bool {
+    foreign_call.is_some_and(|at| at.elapsed() < FOREIGN_AGE_MAX)
 }

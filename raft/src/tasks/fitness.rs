@@ -60,7 +60,7 @@ fn patience(running: &Running) -> Option<Duration> {
     if running.contacts.count().is_none() {
         return Some(ISOLATED_AFTER);
     }
-    // A snapshot can fill a slow link so that no poll passes. The next leader would only restart it.
+    // A snapshot can fill a slow link so that no poll passes. A new leader would restart it.
     running.apply.pins.lowest().is_none().then_some(OUTRANKED_AFTER)
 }
 

@@ -102,6 +102,11 @@ fn the_last_of_three_nodes_makes_a_new_cluster_with_everything_in_its_log() {
     client.add_person(SUFFIX, "new").expect("answer").ok();
 
     // The other nodes' data belongs to the old cluster. They can join once they are wiped.
+    cluster.nodes[1].start();
+    let new = &cluster.nodes[2];
+    eventually(new, |node| node.output().contains("a node of another cluster takes this one for its member"));
+    assert_eq!(new.finding("split")["level"], "critical");
+    cluster.nodes[1].kill();
     // A store alone would continue the wrong history.
     std::fs::remove_dir_all(cluster.nodes[0].data().join("raft")).expect("removed");
     cluster.nodes[0].start();

@@ -8,8 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 /// RFC 2849 does not prescribe a width. Other LDAP tools fold at 76 columns.
 const LINE_COLUMNS: usize = 76;
 
-/// A value is written in pieces of this size, so that a photo needs no copy. It is a multiple of 3,
-/// so that only the last piece has padding in base64.
+/// A value is written in pieces of this size, so that a photo needs no copy. It is a multiple of
+/// 3, so that only the last piece has padding in base64.
 const PIECE_BYTES: usize = 3 << 10;
 
 /// Writes LDIF records. The methods fail only if the underlying writer does.

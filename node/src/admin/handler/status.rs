@@ -8,7 +8,7 @@ use bindery_proto::admin::peer_client::PeerClient;
 use bindery_proto::admin::{
     Activity, CertificateStatus, NodeStatus, OperationActivity, ReportRequest, SearchShape, StatusReply, StatusRequest,
 };
-use bindery_raft::{MemberStatus, Network};
+use bindery_raft::{MemberStatus, Network, Role};
 use futures_util::future::join_all;
 
 use super::health;
@@ -29,10 +29,11 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// after this time.
 const HANDOVER_WAIT: Duration = Duration::from_millis(500);
 /// Reported by a node that cannot confirm its reads.
-const NO_QUORUM: &str = "no quorum is reachable: reads show the last applied state, writes fail";
+const NO_QUORUM: &str = "no quorum is reachable: reads cannot be confirmed, and writes fail";
 /// Reported by a node whose directory has no suffix yet.
 const NOT_BOOTSTRAPPED: &str = "the directory has not been created yet: unless a node already has them, set bootstrap.suffix and bootstrap.admin_password_file on one node and restart it";
-
+/// Reported instead by a new member, which gets the directory from the leader.
+const NO_COPY_YET: &str = "it has joined, and waits for its copy of the directory";
 /// Reported by a node whose data differs from the majority's.
 const DIVERGED: &str =
     "its data differs from the other nodes', so it cannot confirm reads: run \"bindery verify --repair\"";
@@ -56,7 +57,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
         status.address = parts.config.grpc.advertise.clone();
     }
     if status.trouble.is_empty() && parts.directory.view().settings().naming_contexts().is_empty() {
-        status.trouble = NOT_BOOTSTRAPPED.to_owned();
+        status.trouble = if cluster.role == Role::Learner { NO_COPY_YET } else { NOT_BOOTSTRAPPED }.to_owned();
     }
     if status.trouble.is_empty()
         && cluster.leader.is_some()

@@ -175,7 +175,8 @@ async fn rebuild(shared: &Shared, peer: &Peer, from: &[&Peer]) -> Result<(), Sta
 
 fn reply(shared: &Shared, index: u64, replicas: &[Replica]) -> VerifyReply {
     let view = shared.parts.directory.view();
-    let right = consistency::majority(replicas);
+    // Members that merely fail to answer must not make the others look damaged.
+    let right = consistency::majority(replicas).or_else(|| consistency::undisputed(replicas));
     let content = |replica: &Replica| {
         let (state, trees, trouble) = match (&replica.trees, right) {
             (Err(why), _) => (ReplicaState::Silent, None, why.clone()),

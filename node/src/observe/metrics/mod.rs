@@ -222,6 +222,8 @@ fn consensus(text: &mut Exposition, status: &ClusterStatus) {
         role.sample(&[("role", name)], u8::from(status.role == known));
     }
     text.gauge("bindery_raft_leader_known", "Whether this node knows a leader.", u8::from(status.leader.is_some()));
+    let help = "Whether a node of another cluster keeps calling this one as its member.";
+    text.gauge("bindery_raft_foreign_caller", help, u8::from(status.has_foreign_caller));
     text.gauge("bindery_raft_term", "Current Raft term of this node.", status.term);
     let applied = status.applied.map(|position| position.index);
     text.known("bindery_raft_commit_index", "Highest log index known to be committed.", status.commit);

@@ -69,7 +69,11 @@ fn leader(status: &StatusReply) -> HealthFinding {
         let remedy = "check the network and the firewalls between them, and whether that node reaches a majority";
         return finding("leader", "", HealthLevel::Critical, what, remedy);
     }
-    let what = "there is no leader: writes fail, reads show the last applied state".to_owned();
+    if let Some(other) = follower_elsewhere(status) {
+        let what = format!("{} does not hear {}, which {} follows", status.answered_by, other.leader, other.name);
+        return finding("leader", "", HealthLevel::Critical, what, "check the network and the firewalls between them");
+    }
+    let what = "there is no leader: writes fail, and reads cannot be confirmed".to_owned();
     let voters = status.nodes.iter().filter(|node| node.voter);
     let emptied = voters.clone().filter(|node| node.reachable && node.id.is_none()).count();
     let remedy = if status.cluster_id.is_empty() {
@@ -80,6 +84,12 @@ fn leader(status: &StatusReply) -> HealthFinding {
         "start the nodes that are down: more than half of the voters must reach each other and be ready to vote"
     };
     finding("leader", "", HealthLevel::Critical, what, remedy)
+}
+
+/// Returns a member that hears a leader, although the node that answers hears none.
+fn follower_elsewhere(status: &StatusReply) -> Option<&NodeStatus> {
+    let follows = |node: &&NodeStatus| !node.leader.is_empty() && node.leader != status.answered_by;
+    status.nodes.iter().find(follows).filter(|_| status.leader.is_empty())
 }
 
 /// Returns the names of the members and outsiders that act as the leader.
@@ -100,6 +110,11 @@ fn split(status: &StatusReply) -> Option<HealthFinding> {
         format!("peers of {} belong to another cluster: {}", status.answered_by, foreign.join(", "))
     } else if leaders.len() > 1 {
         format!("{} each act as the leader", leaders.join(" and "))
+    } else if let called @ [_, ..] = &names(status, |node| node.has_foreign_caller)[..] {
+        let what = format!("a node of another cluster keeps calling {} as its member", called.join(", "));
+        let remedy = "after a restore or a recovery, stop all nodes of the old cluster, which serve old data and may \
+                      take writes; dump them if they did, then empty their data directories";
+        return Some(finding("split", "", HealthLevel::Critical, what, remedy));
     } else {
         return None;
     };
@@ -125,12 +140,14 @@ fn members(status: &StatusReply) -> HealthFinding {
             "TLS fails at the address of {running}, where a node runs: check the certificates of both sides before \
              any restart, which would close the connections that still work; then start the nodes that are down"
         )
+    } else if follower_elsewhere(status).is_some() {
+        "check the network: other nodes still hear a leader"
     } else if spare {
-        "restart it; if it has lost its disk, start it with an empty data directory"
+        "restart it, or check the network if it runs; if it has lost its disk, start it with an empty data directory"
     } else if up * 2 > all && status.leader.is_empty() {
         "restart it: the other nodes have no leader without it"
     } else if up * 2 > all {
-        "restart it soon: if one more node fails, nothing can be written"
+        "restart it soon, or check the network if it runs: if one more node fails, nothing can be written"
     } else {
         "restart them: nothing can be written until a majority of the voters is up; if they run, this node is cut off, \
          so ask one of them and check the network"
@@ -468,6 +485,11 @@ mod tests {
         let mut status = StatusReply { leader: String::new(), answered_by: "c".into(), ..healthy() };
         status.nodes[0].role = Role::Leader.into();
         assert!(leader(&status).what.starts_with("c does not hear a") && leader(&status).remedy.contains("firewalls"));
+
+        status.nodes[0] = NodeStatus { name: "a".into(), voter: true, ..NodeStatus::default() };
+        status.nodes[1].leader = "a".into();
+        assert_eq!(leader(&status).what, "c does not hear a, which b follows");
+        assert!(members(&status).remedy.starts_with("check the network"));
     }
 
     #[test]
