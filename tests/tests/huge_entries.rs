@@ -107,7 +107,7 @@ fn a_client_that_stops_reading_a_photo_holds_up_nobody() {
 }
 
 #[test]
-fn a_dump_and_a_backup_of_a_large_photo_stay_within_the_memory_limit() {
+fn copying_and_replacing_a_large_photo_stay_within_the_memory_limit() {
     let (cluster, mut client) = start_with_suffix(MEMORY_MIB);
     // The small photos fill the page cache.
     for (number, bytes) in [200_000; 300].into_iter().chain([15_000_000]).enumerate() {
@@ -117,6 +117,10 @@ fn a_dump_and_a_backup_of_a_large_photo_stay_within_the_memory_limit() {
     let copy = copy.to_str().expect("UTF-8");
     node.admin_ok(&["dump", "-o", copy]);
     node.admin_ok(&["backup", copy]);
+    // A parked response leaves less for the write to borrow.
+    let (dn, mut stalled) = (format!("cn=300,{SUFFIX}"), Client::admin(node.ldap).expect("a connection"));
+    stalled.send_search(&search(&dn, "(sn=x)")).expect("a connection");
+    client.modify(&dn, &[(Replace, "jpegPhoto", &[&noise(0, 15_000_000)])]).expect("an answer").ok();
     println!("peak {} MiB", node.resident_peak_bytes() / MIB);
     node.assert_peak_within(MEMORY_MIB);
 }

@@ -6,11 +6,16 @@
 //! A finished response that its client is slow to read is *parked*. Its memory then comes from the
 //! page cache, so that the others need not wait for that client.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use bindery_directory::ReadView;
 use bindery_store::Loan;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+use crate::host::repeats::Repeats;
+use crate::limits;
 
 /// The pool counts in units of this size, because a semaphore request is limited to a `u32`.
 const UNIT_BYTES: usize = 1 << 10;
@@ -93,7 +98,13 @@ impl LargeMessages {
         };
         let units = (bytes.saturating_mul(copies) / UNIT_BYTES).clamp(1, pool.units_max);
         let units = u32::try_from(units).expect("a pool has at most 2^32 units");
-        let permit = pool.units.clone().acquire_many_owned(units).await.expect("the semaphore is never closed");
+        let mut granted = pin!(pool.units.clone().acquire_many_owned(units));
+        let permit = loop {
+            match timeout(limits::LARGE_MESSAGE_STALL, &mut granted).await {
+                Ok(permit) => break permit.expect("the semaphore is never closed"),
+                Err(_) => report_wait(),
+            }
+        };
         let missing_bytes = bytes.saturating_mul(copies).saturating_sub(pool.units_max * UNIT_BYTES);
         LargePermit { _permit: permit, bytes, missing_bytes, loan: None }
     }
@@ -114,13 +125,24 @@ impl LargeMessages {
     }
 }
 
+fn report_wait() {
+    static WAITS: Repeats = Repeats::none();
+    if WAITS.due().is_some() {
+        tracing::warn!(
+            "large requests and entries have waited for over {} s, because slow clients hold the memory for them; \
+             more memory allows more such clients",
+            limits::LARGE_MESSAGE_STALL.as_secs()
+        );
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use futures_util::FutureExt;
 
-    #[test]
-    fn an_oversized_message_takes_its_whole_pool() {
+    #[tokio::test]
+    async fn an_oversized_message_takes_its_whole_pool() {
         let large = LargeMessages::new(20 << 20, 0);
         let first = large.take(false, 1 << 30, RECEIVED_COPIES).now_or_never().unwrap();
         assert_eq!(first.bytes(), 1 << 30);

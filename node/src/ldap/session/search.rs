@@ -108,10 +108,13 @@ impl Session {
         let (mut may_park, held_bytes) = (!self.connection.is_anonymous(), output.capacity());
         // Enforce the minimum rate, because other clients may be waiting for the memory.
         let mut sending = pin!(self.flush_within(large_message_time(output.len())));
+        let mut patience = limits::PARK_AFTER;
         while may_park {
-            if let Ok(outcome) = timeout(limits::PARK_AFTER, &mut sending).await {
+            if let Ok(outcome) = timeout(patience, &mut sending).await {
                 return outcome;
             }
+            // Even a failed attempt may evict pages.
+            patience = limits::LARGE_MESSAGE_STALL.min(2 * patience);
             may_park = !server.large.park(&mut permit, held_bytes, &server.reads.latest());
         }
         sending.await
