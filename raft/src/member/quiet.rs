@@ -55,6 +55,7 @@ async fn make_way(running: &Running) {
         "the other voters answer heartbeats, but the entries do not reach them, so this leader makes way for another; \
          check the network's MTU and bandwidth"
     );
+    running.contacts.retire();
     running.raft.runtime_config().heartbeat(false);
     let end = Instant::now() + PAUSE_TIMEOUTS * running.contact_timeout();
     let committed = running.metrics().local_committed;

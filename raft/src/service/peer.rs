@@ -93,12 +93,13 @@ impl PeerService for PeerServer {
         running.contacts.called_by(from);
         let (vote, heard_ago) =
             if running.freshness.may_follow() { running.vote().await.unzip() } else { (None, None) };
+        let is_fit = self.inner.unfitness(&running).is_none() && running.freshness.has_caught_up();
         Ok(Response::new(wire::VoterReply {
             now_us: self.inner.clock.now_us(),
             short_of_room: (self.inner.options.short_of_room.0)(),
             vote: vote.as_ref().map(vote_to_wire),
             heard_us_ago: heard_ago.flatten().and_then(|ago| u64::try_from(ago.as_micros()).ok()),
-            contacts: running.contacts.count().filter(|_| self.inner.unfitness(&running).is_none()),
+            contacts: running.contacts.offer().filter(|_| is_fit),
         }))
     }
 

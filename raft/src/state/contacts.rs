@@ -3,15 +3,18 @@
 //! Every member polls the voters' clocks, so those calls show which links work. A member that
 //! cannot talk with the leader can neither write nor follow, whoever else it reaches.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
-use crate::metrics::{Metrics, is_quorum};
+use crate::metrics::{Metrics, is_quorum, matched_index};
 
 /// How long a call counts. A member polls every second, or every two if a voter does not answer.
 const CONTACT_AGE_MAX: Duration = Duration::from_secs(3);
+/// How long a node that has proved a poor leader offers no count. Only leading shows that fault.
+const RETIREMENT: Duration = Duration::from_secs(600);
 /// How long a call from another cluster counts. Its nodes poll just as often, but may have to
 /// connect again.
 const FOREIGN_AGE_MAX: Duration = Duration::from_secs(10);
@@ -32,6 +35,10 @@ struct State {
     answerers: Heard,
     count: Option<u32>,
     better: Option<u64>,
+    /// The commit index and each member's matched index at the last poll, if this node led.
+    committed: Option<u64>,
+    matched: BTreeMap<u64, u64>,
+    retired: Option<Instant>,
     /// The last call from a node of another cluster.
     foreign: Option<Instant>,
 }
@@ -55,13 +62,19 @@ impl Contacts {
         is_recent(self.0.lock().foreign)
     }
 
-    /// Records a poll of the other voters. `answers` has the count of each one that has answered.
+    /// Records a poll of the other voters. `answers` has the offer of each one that has answered,
+    /// the fastest first.
     pub fn polled(&self, metrics: &Metrics, answers: &[(u64, Option<u32>)]) {
-        let (mut state, now) = (self.0.lock(), Instant::now());
-        state.answerers.0.extend(answers.iter().map(|(id, _)| (*id, now)));
+        let (mut guard, now) = (self.0.lock(), Instant::now());
+        let (state, membership) = (&mut *guard, metrics.membership_config.membership());
+        let matched: BTreeMap<u64, u64> =
+            membership.voter_ids().filter_map(|id| Some((id, matched_index(metrics, id)?))).collect();
+        // Entries can fill a slow link so that no poll passes. They would do so for any leader.
+        let advanced = matched.iter().filter(|(id, index)| state.matched.get(id) < Some(index)).map(|(id, _)| id);
+        state.answerers.0.extend(answers.iter().map(|(id, _)| id).chain(advanced).map(|id| (*id, now)));
         state.answerers.forget_old(now);
         state.callers.forget_old(now);
-        let membership = metrics.membership_config.membership();
+
         // Nobody polls a member without a vote, so only its calls can show the link.
         let is_polled = |id| membership.voter_ids().any(|voter| voter == id);
         let is_linked = |id| {
@@ -69,9 +82,13 @@ impl Contacts {
                 || (state.callers.0.contains_key(&id) && (state.answerers.0.contains_key(&id) || !is_polled(id)))
         };
         let linked = membership.nodes().filter(|(id, _)| is_linked(**id)).count();
-        let count = u32::try_from(linked).ok().filter(|_| is_quorum(metrics, is_linked));
-        let best = answers.iter().max_by_key(|(_, theirs)| *theirs).filter(|(_, theirs)| *theirs > count);
-        (state.count, state.better) = (count, best.map(|(id, _)| *id));
+        state.count = u32::try_from(linked).ok().filter(|_| is_quorum(metrics, is_linked));
+
+        // A voter that lags could not take over, and may count members that have left.
+        let rivals =
+            answers.iter().filter(|(id, offer)| *offer > state.count && matched.get(id).copied() >= state.committed);
+        state.better = rivals.min_by_key(|(_, offer)| Reverse(*offer)).map(|(id, _)| *id);
+        (state.committed, state.matched) = (metrics.local_committed.map(|id| id.index), matched);
     }
 
     /// Returns the number of linked members, including this one. Returns `None` if they are no
@@ -80,8 +97,18 @@ impl Contacts {
         self.0.lock().count
     }
 
-    /// Returns the voter with the highest count, if that exceeds this node's. Leadership that
-    /// follows this never moves in a circle.
+    /// Records that this node has given up leadership because of its disk or its network.
+    pub fn retire(&self) {
+        self.0.lock().retired = Some(Instant::now());
+    }
+
+    /// Returns the count to report to the leader.
+    pub fn offer(&self) -> Option<u32> {
+        let state = self.0.lock();
+        state.count.filter(|_| state.retired.is_none_or(|at| at.elapsed() >= RETIREMENT))
+    }
+
+    /// Returns the voter with the highest offer, if that exceeds this leader's count.
     pub fn better(&self) -> Option<u64> {
         self.0.lock().better
     }

@@ -52,7 +52,7 @@ impl Inner {
             running.clocks.set_round_trip(round_trips.iter().copied().min().unwrap_or(slowest));
         }
         let counts: Vec<_> = answers.iter().map(|answer| (answer.id, answer.reply.contacts)).collect();
-        running.contacts.polled(&metrics, &counts);
+        running.contacts.polled(&running.metrics(), &counts);
         let mut short: Vec<bool> = answers.iter().map(|answer| answer.reply.short_of_room).collect();
         let mut ahead_us: Vec<(u64, i64)> = answers.iter().map(|answer| (answer.id, answer.ahead_us)).collect();
         if voters.contains(&running.id) {

@@ -28,8 +28,7 @@ const HEAD_START_US: u64 = 5_000_000;
 const OUTRANKED_AFTER: Duration = Duration::from_secs(5);
 /// The same if its own contacts are no quorum, so that most members cannot write.
 const ISOLATED_AFTER: Duration = Duration::from_secs(1);
-/// It then waits this long before it tries again. The other voter may fail to take over, and each
-/// attempt stops writes for an election.
+/// It waits this long after an attempt that has failed, because each stops writes for an election.
 const OUTRANKED_RETRY: Duration = Duration::from_secs(60);
 
 const SLOW_DISK: &str = "this node's disk is much slower than the others'";
@@ -42,12 +41,21 @@ const BAD_LINKS: &str =
 struct Outranked {
     since: Option<Instant>,
     tried: Option<Instant>,
+    /// Since when another node has led.
+    relieved: Option<Instant>,
 }
 
 impl Outranked {
+    /// Records a poll in which this node does not lead. An attempt has succeeded once another
+    /// leader has lasted.
+    fn follow(&mut self, now: Instant, hears_leader: bool) {
+        (self.since, self.relieved) = (None, hears_leader.then(|| self.relieved.unwrap_or(now)));
+        self.tried = self.tried.filter(|_| self.relieved.is_none_or(|since| now - since < OUTRANKED_AFTER));
+    }
+
     /// Returns whether to hand over now. `patience` is `None` while that would do more harm.
     fn poll(&mut self, now: Instant, is_outranked: bool, patience: Option<Duration>) -> bool {
-        self.since = is_outranked.then(|| self.since.unwrap_or(now));
+        (self.since, self.relieved) = (is_outranked.then(|| self.since.unwrap_or(now)), None);
         let has_lasted = self.since.zip(patience).is_some_and(|(since, patience)| now - since >= patience);
         let is_due = has_lasted && self.tried.is_none_or(|at| now - at >= OUTRANKED_RETRY);
         self.tried = is_due.then_some(now).or(self.tried);
@@ -102,11 +110,15 @@ pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>) {
             running.raft.runtime_config().elect(inner.may_campaign(&running));
             let metrics = running.metrics();
             if leader_id(&metrics) != Some(running.id) {
-                (disk, outranked.since) = (DiskLag::default(), None);
+                disk = DiskLag::default();
+                outranked.follow(Instant::now(), running.hears_leader());
                 continue;
             }
             let late =
                 disk.poll(metrics.last_log_index, running.log.durable_index(), majority_index(&metrics, running.id));
+            if late {
+                running.contacts.retire();
+            }
             let unfitness = inner.unfitness(&running).or(late.then_some(SLOW_DISK));
             let better = running.contacts.better();
             let (why, target) = match unfitness {
@@ -164,6 +176,17 @@ mod tests {
         assert_eq!(due(100..200, |_| true, Some(OUTRANKED_AFTER)), [105, 165]);
         assert_eq!(due(200..300, |_| true, None), [0; 0]);
         assert_eq!(due(300..310, |_| true, Some(OUTRANKED_AFTER)), [300]);
+    }
+
+    #[test]
+    fn only_a_failed_attempt_delays_the_next() {
+        for (other_led_s, may_try) in [(2, false), (6, true)] {
+            let (start, mut outranked) = (Instant::now(), Outranked::default());
+            let at = |seconds| start + Duration::from_secs(seconds);
+            assert!(outranked.poll(start, true, Some(Duration::ZERO)));
+            (1..=10).for_each(|second| outranked.follow(at(second), second <= other_led_s));
+            assert_eq!(outranked.poll(at(11), true, Some(Duration::ZERO)), may_try);
+        }
     }
 
     #[test]
