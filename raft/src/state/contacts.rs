@@ -1,4 +1,5 @@
-//! Counts the members with which this node can talk in both directions.
+//! Counts the members with which this node can talk in both directions, and notices calls from
+//! another cluster.
 //!
 //! Every member polls the voters' clocks, so those calls show which links work. A member that
 //! cannot talk with the leader can neither write nor follow, whoever else it reaches.
@@ -35,7 +36,7 @@ struct State {
     answerers: Heard,
     count: Option<u32>,
     better: Option<u64>,
-    /// The commit index and each member's matched index at the last poll, if this node led.
+    /// The commit index and each voter's matched index at the last poll. Only a leader has those.
     committed: Option<u64>,
     matched: BTreeMap<u64, u64>,
     retired: Option<Instant>,

@@ -26,8 +26,9 @@ const HEAD_START_US: u64 = 5_000_000;
 /// The leader hands over if another voter has had more contacts for this long. After a fault, the
 /// links return up to four seconds apart, because a dead connection has to time out first.
 const OUTRANKED_AFTER: Duration = Duration::from_secs(5);
-/// The same if its own contacts are no quorum, so that most members cannot write.
-const ISOLATED_AFTER: Duration = Duration::from_secs(1);
+/// The same if its own contacts are no quorum, so that most members cannot write. It spans two
+/// polls of the voters, because the first after a pause of this process finds no recent calls.
+const ISOLATED_AFTER: Duration = Duration::from_secs(2);
 /// It waits this long after an attempt that has failed, because each stops writes for an election.
 const OUTRANKED_RETRY: Duration = Duration::from_secs(60);
 
