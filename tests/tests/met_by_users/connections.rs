@@ -84,7 +84,11 @@ fn stays_within_memory(cluster: &ProcessCluster, what: &str) {
     });
     let peaks_mib: Vec<u64> = cluster.nodes.iter().map(|node| node.resident_peak_bytes() >> 20).collect();
     println!("{what}: peaks of {peaks_mib:?} MiB");
-    assert!(peaks_mib.iter().all(|peak| *peak <= 128 * 11 / 10), "{what}: {peaks_mib:?} MiB");
+    // A leader may still be sending a photo while it applies it: see docs/limits.md.
+    let sender = (cluster.nodes.len() > 1).then(|| cluster.leader());
+    for (node, peak) in peaks_mib.iter().enumerate() {
+        assert!(*peak <= if sender == Some(node) { 155 } else { 128 * 11 / 10 }, "{what}: {peaks_mib:?} MiB");
+    }
 }
 
 #[test]
