@@ -62,7 +62,7 @@ impl Inner {
                 }
                 (Some(_), Some(why)) if Instant::now() >= end => {
                     let name = running.member_name(target).unwrap_or_default();
-                    return Outcome::Unknown(format!("{name} has not taken over, because it {why}"));
+                    return Outcome::Unknown(format!("the transfer has not succeeded, because {name} {why}"));
                 }
                 _ if Instant::now() >= deadline => return Outcome::Unknown("leadership has not moved yet".into()),
                 (Some(_), None) if Instant::now() >= next_try => {
