@@ -390,7 +390,7 @@ fn stopped_early(fetcher: &Fetcher) -> Result<(), RunError> {
     Ok(())
 }
 
-/// Returns how many LDAP connections the memory allows, up to `sockets`.
+/// Returns how many LDAP connections the memory and the limit on open files allow.
 fn connection_capacity(config: &Config, reactors: usize, tls: bool) -> ldap::Capacity {
     let budgeted = config.budget.connections_max(tls);
     let memory_allows = budgeted + config.budget.lean_connections_max(tls);
