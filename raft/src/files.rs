@@ -38,6 +38,12 @@ pub trait LogFile: Debug + Send + Sync {
     fn sync(&self) -> io::Result<()>;
 }
 
+/// Returns whether the disk could not read a sector, or the file system's checksum failed.
+pub(crate) fn is_unreadable(error: &io::Error) -> bool {
+    const EIO: i32 = 5;
+    error.raw_os_error() == Some(EIO)
+}
+
 /// Opens a file, and creates it empty if it is missing.
 pub(crate) fn open_or_create(files: &dyn LogFiles, path: &Path) -> io::Result<Arc<dyn LogFile>> {
     match files.open(path, false) {

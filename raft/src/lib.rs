@@ -46,7 +46,7 @@ mod write;
 pub use blocking::BlockingCalls;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
 pub use cluster::Cluster;
-pub use data_dir::recover::{apply_whole_log, log_origin, stored_cluster_id};
+pub use data_dir::recover::{Loss, apply_whole_log, log_origin, stored_cluster_id};
 pub use data_dir::restore::NewCluster;
 pub use errands::{Errand, Errands};
 pub use error::{BarrierError, ChangeError, ProposeError, StartError};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bindery_ctl::output::{self, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::{Directory, DirectoryError, SnapshotReader};
-use bindery_raft::{MachineError, StartError, SystemRandomness, apply_whole_log};
+use bindery_raft::{Loss, MachineError, StartError, SystemRandomness, apply_whole_log};
 use bindery_store::OsFiles;
 use clap::Args;
 
@@ -52,6 +52,9 @@ pub struct RecoverArgs {
     /// Perform the recovery
     #[arg(long)]
     force_new_cluster: bool,
+    /// Go on if a damaged log entry cannot be applied, and lose the writes from that entry onwards
+    #[arg(long, requires = "force_new_cluster")]
+    accept_loss: bool,
     #[command(flatten)]
     node: ServeArgs,
 }
@@ -69,7 +72,7 @@ pub fn main(args: &RecoverArgs) -> u8 {
             return EXIT_REFUSED;
         }
     };
-    match recover(&config) {
+    match recover(&config, args.accept_loss) {
         Ok(index) => {
             output::note(&format!(
                 "{} is the only member of a new cluster, with everything up to log index {}\n\
@@ -89,7 +92,7 @@ pub fn main(args: &RecoverArgs) -> u8 {
 }
 
 /// Returns the log index at which the new cluster starts.
-fn recover(config: &Config) -> Result<u64, AnyError> {
+fn recover(config: &Config, accepts_loss: bool) -> Result<u64, AnyError> {
     let data = &config.data;
     let store = data.join("store");
     // Locking would create a data directory at a mistyped path.
@@ -105,7 +108,7 @@ fn recover(config: &Config) -> Result<u64, AnyError> {
     if !data.join(RECOVERED).exists() {
         check(data)?;
         let making = data.join(RECOVERING);
-        if let Err(why) = build(config, &making) {
+        if let Err(why) = build(config, &making, accepts_loss) {
             // The copy may have filled the disk. If this fails too, the next start removes it.
             let _ = work_folder::remove(&making);
             return Err(format!("{why}\nnothing was changed").into());
@@ -145,7 +148,7 @@ fn check(data: &Path) -> Result<(), AnyError> {
 
 /// Builds the new cluster's data in `making`. The old data stays valid for the old cluster, whose
 /// other nodes may yet return.
-fn build(config: &Config, making: &Path) -> Result<(), AnyError> {
+fn build(config: &Config, making: &Path, accepts_loss: bool) -> Result<(), AnyError> {
     let failed = |error: std::io::Error| format!("{}: {error}", making.display());
     work_folder::remove(making).and_then(|()| std::fs::create_dir(making)).map_err(failed)?;
     let (folder, copy) = (config.data.join("store"), making.join("replayed"));
@@ -156,7 +159,7 @@ fn build(config: &Config, making: &Path) -> Result<(), AnyError> {
         copy_files(&folder, &copy).map_err(failed)?;
         directory = open(&copy, config)?;
     }
-    replay(&directory, config)?;
+    replay(&directory, config, accepts_loss)?;
     if !directory.view().settings().is_bootstrapped() {
         return Err(format!("{} is empty, so there is nothing to recover; {ELSEWHERE}", folder.display()).into());
     }
@@ -190,14 +193,24 @@ fn copy_files(from: &Path, to: &Path) -> std::io::Result<()> {
 }
 
 /// Applies the entire local log, including uncommitted entries. Takes no checkpoint.
-fn replay(directory: &Directory, config: &Config) -> Result<(), AnyError> {
+fn replay(directory: &Directory, config: &Config, accepts_loss: bool) -> Result<(), AnyError> {
     let machine = DirectoryMachine::new(directory.clone(), Arc::new(NoPeers)).map_err(explain)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
     let options = raft_options(config);
     let loss = match runtime.block_on(apply_whole_log(&options, Arc::new(machine), &SystemRandomness)) {
-        Ok(false) => return Ok(()),
-        Ok(true) => "has lost the end of its log, so the writes",
+        Ok(Loss::Nothing) => return Ok(()),
+        Ok(Loss::End) => "has lost the end of its log, so the writes",
+        Ok(Loss::Damage { .. }) if accepts_loss => "has a damaged log, so the writes",
+        Ok(Loss::Damage { entries, cause }) => {
+            return Err(format!(
+                "{cause}; {ELSEWHERE}\nas a last resort, add --accept-loss: that keeps the writes up to log index {}, \
+                 and loses at least {} after it",
+                grouped(directory.view().applied_index()),
+                output::counted(entries, "log entry", "log entries")
+            )
+            .into());
+        }
         Err(StartError::NotMember { .. }) => "has no log, so any writes",
         Err(error) => return Err(advise(&error, &config.data).into()),
     };

@@ -9,7 +9,7 @@ use openraft::storage::RaftLogStorageExt;
 use super::identity::{IdentityStore, Membership};
 use super::plan::{FIRST_FOUNDER_ID, Plan};
 use crate::error::StartError;
-use crate::log::{LogError, LogIdentity, LogStore, Salvaged, StoreOptions};
+use crate::log::{LogError, LogIdentity, LogStore, Remains, Salvaged, StoreOptions};
 use crate::machine::Machine;
 use crate::options::Options;
 use crate::types::{Entry, log_id, make_log_id};
@@ -47,6 +47,11 @@ fn start_error(error: LogError) -> StartError {
 /// Opens what is left of the log. See [`LogStore::salvage`].
 pub(super) fn salvage_log(options: &Options) -> Result<Salvaged, StartError> {
     LogStore::salvage(&log_path(options), store_options(options)).map_err(start_error)
+}
+
+/// See [`LogStore::remains`].
+pub(super) fn log_remains(options: &Options) -> Result<Option<Remains>, StartError> {
+    LogStore::remains(&log_path(options), &store_options(options)).map_err(start_error)
 }
 
 /// Opens a member's log.

@@ -4,17 +4,20 @@
 //! applied. This keeps every acknowledged write in the log. An unacknowledged write may also take
 //! effect, which the client's "outcome unknown" allows.
 
+use std::io;
 use std::sync::Arc;
 
 use super::identity::{self, IdentityStore, Membership};
-use super::log::{open_log, reconcile_log, salvage_log};
+use super::log::{log_remains, open_log, reconcile_log, salvage_log};
 use crate::clock::Randomness;
 use crate::codec::hex;
 use crate::core::apply::committed;
 use crate::error::StartError;
-use crate::log::Salvaged;
+use crate::files::is_unreadable;
+use crate::log::{LogIdentity, Remains, Salvaged};
 use crate::machine::Machine;
 use crate::options::Options;
+use crate::types::{Entry, log_id};
 
 /// The amount of log to read and apply per batch.
 const BATCH_BYTES: usize = 1 << 20;
@@ -43,31 +46,77 @@ fn open_member(options: &Options, randomness: &dyn Randomness) -> Result<(Identi
     Ok((identity, member))
 }
 
-/// Applies all log entries that `machine` has not applied yet, even if the identity file is
-/// damaged or the log has lost its end. Returns whether the machine lacks entries of that end.
+/// The log entries that a machine lacks after [`apply_whole_log`].
+#[derive(Debug)]
+pub enum Loss {
+    Nothing,
+    /// The log has lost its end.
+    End,
+    /// The next entry is damaged, so it and its successors could not be applied.
+    Damage {
+        /// The log had at least so many entries beyond the machine's state.
+        entries: u64,
+        /// Why the log could not be opened. That names its first fault, which may be another one.
+        cause: StartError,
+    },
+}
+
+/// Applies all log entries that `machine` has not applied yet, as far as they are intact. The
+/// identity file and the rest of the log may be damaged.
 ///
 /// # Errors
-/// Fails if the data directory does not belong to a member, its log is otherwise corrupt or starts
-/// after the machine's state, or the machine cannot apply an entry.
+/// Fails if the data directory does not belong to a member, nothing is left of its log, the log
+/// starts after the machine's state, or the machine cannot apply an entry.
 pub async fn apply_whole_log(
     options: &Options,
     machine: Arc<dyn Machine>,
     randomness: &dyn Randomness,
-) -> Result<bool, StartError> {
+) -> Result<Loss, StartError> {
     let member = match open_member(options, randomness) {
-        Ok((identity, _)) if !identity.get().log_in_use => return Ok(false),
+        Ok((identity, _)) if !identity.get().log_in_use => return Ok(Loss::Nothing),
         Ok((_, member)) => Some(member),
         Err(StartError::Damaged { .. }) => None,
         Err(error) => return Err(error),
     };
-    let Salvaged { log, identity, marked } = salvage_log(options)?;
-    if member.is_some_and(|member| (member.cluster_id, member.node_id) != (identity.cluster_id, identity.node_id)) {
-        let why = "the log belongs to another identity".to_owned();
-        return Err(StartError::Damaged { path: options.data_dir.clone(), why });
+    let check_owner = |owner: Option<LogIdentity>| match member.zip(owner) {
+        Some((member, owner)) if (member.cluster_id, member.node_id) != (owner.cluster_id, owner.node_id) => {
+            let why = "the log belongs to another identity".to_owned();
+            Err(StartError::Damaged { path: options.data_dir.clone(), why })
+        }
+        _ => Ok(()),
+    };
+    let failed = StartError::Core;
+    let cause = match salvage_log(options) {
+        Ok(salvaged) => {
+            check_owner(Some(salvaged.identity))?;
+            return apply_log(options, machine, salvaged).await;
+        }
+        Err(cause @ StartError::Damaged { .. }) => cause,
+        Err(StartError::Io { path, source }) if is_unreadable(&source) => StartError::Io { path, source },
+        Err(error) => return Err(error),
+    };
+    let Some(remains) = log_remains(options)? else { return Err(cause) };
+    check_owner(remains.identity())?;
+    let first = next_index(&*machine);
+    if remains.first_index() > first {
+        return Err(StartError::Gap { first, last: remains.first_index() - 1 });
     }
+    let applied = tokio::task::spawn_blocking(move || apply_remains(&remains, &*machine)).await;
+    match applied.map_err(|error| failed(error.to_string()))?.map_err(|error| failed(error.to_string()))? {
+        0 => Ok(Loss::Nothing),
+        entries => Ok(Loss::Damage { entries, cause }),
+    }
+}
+
+fn next_index(machine: &dyn Machine) -> u64 {
+    machine.applied().position.map_or(0, |position| position.index + 1)
+}
+
+async fn apply_log(options: &Options, machine: Arc<dyn Machine>, salvaged: Salvaged) -> Result<Loss, StartError> {
+    let Salvaged { log, identity, marked } = salvaged;
     reconcile_log(options, &log, &*machine, identity.node_id).await?;
     let failed = StartError::Core;
-    let mut next = machine.applied().position.map_or(0, |position| position.index + 1);
+    let mut next = next_index(&*machine);
     loop {
         let entries = log.read_some(next, u64::MAX, BATCH_BYTES).await.map_err(|error| failed(error.to_string()))?;
         let Some(last) = entries.last().map(|entry| entry.log_id.index) else { break };
@@ -77,5 +126,13 @@ pub async fn apply_whole_log(
         next = last + 1;
     }
     log.close().await.map_err(|error| failed(error.to_string()))?;
-    Ok(next < marked)
+    Ok(if next < marked { Loss::End } else { Loss::Nothing })
+}
+
+/// Returns how many entries are known to be lost.
+fn apply_remains(remains: &Remains, machine: &dyn Machine) -> io::Result<u64> {
+    let apply = |batch: Vec<Entry>| machine.apply(batch.into_iter().map(committed).collect()).map_err(io::Error::other);
+    let known =
+        remains.read(machine.applied().position.as_ref().map(log_id), BATCH_BYTES, |batch| apply(batch).map(drop))?;
+    Ok(known.saturating_sub(next_index(machine)))
 }

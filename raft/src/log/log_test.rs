@@ -17,9 +17,9 @@ use crate::options::{FatalHandler, LogKind};
 use crate::test_files::FaultyFiles;
 use crate::types::{Command, Entry, LeaderId, LogId, TC, Vote, make_log_id};
 
-const IDENTITY: LogIdentity = LogIdentity { cluster_id: [1; 16], node_id: 1 };
+pub(super) const IDENTITY: LogIdentity = LogIdentity { cluster_id: [1; 16], node_id: 1 };
 
-fn options(kind: LogKind, inline: bool, files: Arc<dyn LogFiles>) -> StoreOptions {
+pub(super) fn options(kind: LogKind, inline: bool, files: Arc<dyn LogFiles>) -> StoreOptions {
     StoreOptions {
         kind,
         inline,
@@ -31,7 +31,7 @@ fn options(kind: LogKind, inline: bool, files: Arc<dyn LogFiles>) -> StoreOption
     }
 }
 
-fn entry(term: u64, index: u64, size: usize) -> Entry {
+pub(super) fn entry(term: u64, index: u64, size: usize) -> Entry {
     let byte = (index % 251) as u8 ^ (term as u8) << 4;
     let command = Command { time_us: index, random: [0; 16], payload: Bytes::from(vec![byte; size]) };
     Entry { log_id: make_log_id(term, 1, index), payload: EntryPayload::Normal(command) }
@@ -42,7 +42,7 @@ fn vote(term: u64) -> Vote {
 }
 
 /// Appends `entries` and returns whether they were acknowledged.
-async fn append(log: &mut LogStore, entries: Vec<Entry>) -> bool {
+pub(super) async fn append(log: &mut LogStore, entries: Vec<Entry>) -> bool {
     let (sender, receiver) = TC::oneshot();
     if log.append(entries, IOFlushed::signal(sender)).await.is_err() {
         return false;

@@ -14,6 +14,8 @@ mod mark;
 mod queue;
 mod reader;
 mod reconcile;
+#[cfg(test)]
+mod remains_test;
 mod segmented;
 mod shared;
 mod sled;
@@ -27,5 +29,6 @@ mod writer;
 
 pub(crate) use backend::{LogError, LogIdentity, LogMeta, Record};
 pub(crate) use epoch::Epoch;
+pub(crate) use segmented::Remains;
 pub(crate) use stall::STALLED_AFTER;
 pub(crate) use store::{LogStore, Salvaged, StoreOptions};

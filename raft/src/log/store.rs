@@ -13,7 +13,7 @@ use super::backend::{Backend, LogError, LogIdentity, LogMeta, Opened, Record, Sy
 use super::epoch::Epoch;
 use super::mark::Mark;
 use super::queue::Queue;
-use super::segmented::SegmentedLog;
+use super::segmented::{Meta, MetaFile, Remains, SegmentedLog};
 use super::shared::{Shared, State};
 use super::sled::{SledLog, SledMeta};
 use super::stall::Stall;
@@ -59,19 +59,25 @@ fn kind_of(files: &dyn LogFiles, path: &Path) -> Option<LogKind> {
     }
 }
 
+/// Opens or creates the metadata of a split or segmented log.
+fn open_meta(path: &Path, options: &StoreOptions) -> Result<Meta, LogError> {
+    if options.kind != LogKind::Split {
+        return MetaFile::open(&*options.files, path);
+    }
+    let (store, body) = SledMeta::open(&path.join(SPLIT_META))?;
+    Meta::new(Box::new(store), body.as_deref(), path)
+}
+
 /// Opens or creates the log in `path`, and verifies the entries that it has.
 fn open_backend(path: &Path, options: &StoreOptions) -> Result<(Opened, Mark), LogError> {
     if let Some(found) = kind_of(&*options.files, path).filter(|found| *found != options.kind) {
         return Err(LogError::OtherKind { path: path.to_owned(), found });
     }
     let opened = match options.kind {
-        LogKind::Split => {
-            let (store, body) = SledMeta::open(&path.join(SPLIT_META))?;
-            let (files, store) = (options.files.clone(), Box::new(store));
-            SegmentedLog::open_with_meta(files, path, options.segment_bytes, store, body.as_deref())?
-        }
         LogKind::Sled => SledLog::open(path, options.sled_cache_bytes, options.segment_bytes)?,
-        LogKind::Segmented => SegmentedLog::open(options.files.clone(), path, options.segment_bytes)?,
+        LogKind::Split | LogKind::Segmented => {
+            SegmentedLog::open(options.files.clone(), path, options.segment_bytes, || open_meta(path, options))?
+        }
     };
     Ok((opened, Mark::open(&*options.files, path).map_err(|e| LogError::io(path, e))?))
 }
@@ -131,6 +137,17 @@ impl LogStore {
         let marked = mark.next_index();
         let log = Self::start(path, backend, Writer { meta, mark, last, failed: None }, options)?;
         Ok(Salvaged { log, identity, marked })
+    }
+
+    /// Finds what is left of a log that even [`LogStore::salvage`] refuses. A sled log has no
+    /// remains, because its entries cannot be read without the database.
+    pub fn remains(path: &Path, options: &StoreOptions) -> Result<Option<Remains>, LogError> {
+        if options.kind == LogKind::Sled {
+            return Ok(None);
+        }
+        let marked = Mark::open(&*options.files, path).map_or(0, |mark| mark.next_index());
+        let meta = open_meta(path, options).ok();
+        Remains::find(options.files.clone(), path, meta, marked).map_err(|e| LogError::io(path, e))
     }
 
     fn start(

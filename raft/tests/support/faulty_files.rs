@@ -22,6 +22,8 @@ struct Content {
     listed: bool,
     /// Removed, but the removal is not synced.
     removed: bool,
+    /// Reads that include this offset fail.
+    unreadable: Option<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -129,6 +131,11 @@ impl FaultyFiles {
         file.durable[offset] ^= 4;
     }
 
+    /// Makes one byte behave like a bad sector.
+    pub fn make_unreadable(&self, path: &Path, offset: u64) {
+        self.state.lock().files.get_mut(path).expect("the file").unreadable = Some(offset as usize);
+    }
+
     pub fn names(&self) -> Vec<String> {
         let state = self.state.lock();
         state.files.iter().filter(|(_, f)| !f.removed).map(|(p, _)| p.to_string_lossy().into_owned()).collect()
@@ -225,6 +232,9 @@ impl LogFile for FaultyFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.with(|file| {
             let from = offset as usize;
+            if file.unreadable.is_some_and(|bad| (from..from + buffer.len()).contains(&bad)) {
+                return Err(io::Error::from_raw_os_error(5));
+            }
             let bytes = file.current.get(from..from + buffer.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
             buffer.copy_from_slice(bytes);
             Ok(())

@@ -101,15 +101,47 @@ fn a_link_to_the_store_is_named_if_it_dangles_or_is_replaced() {
 }
 
 #[test]
-fn the_only_node_outlives_a_damaged_log() {
+fn damage_to_the_log_before_the_checkpoint_or_to_its_metadata_loses_no_write() {
+    let mut cluster = survivor();
+    let (data, saved) = (cluster.nodes[0].data(), cluster.path().join("saved"));
+    copy(&data, &saved);
+    let lose_metadata = |node: &Node| fs::remove_dir_all(node.data().join("raft/log/meta.sled")).unwrap();
+    for damage in [damage_log, lose_metadata] {
+        let node = &mut cluster.nodes[0];
+        node.wipe();
+        copy(&saved, &data);
+        damage(node);
+        has(&refusal(node), "\"bindery recover\" keeps what is left");
+        let output = run(node, RECOVER);
+        succeeds(&output, "new cluster");
+        assert!(!text(&output).contains("lost"), "{}", text(&output));
+        serves(&mut cluster, IN_STORE + IN_LOG);
+    }
+}
+
+#[test]
+fn damage_after_the_checkpoint_takes_consent_and_keeps_the_writes_before_it() {
     let mut cluster = survivor();
     let node = &mut cluster.nodes[0];
-    damage_log(node);
+    let offset = fs::read(segment(node)).unwrap().windows(9).position(|text| text == b"uid=late2").unwrap();
+    fs::File::options().write(true).open(segment(node)).unwrap().write_all_at(b"damage", offset as u64).unwrap();
+    let refused = run(node, RECOVER);
+    fails(&refused, "recover another node, or restore a backup");
+    has(&text(&refused), "add --accept-loss");
+    succeeds(&run(node, &[RECOVER, &["--accept-loss"]].concat()), "has a damaged log, so the writes after log index");
+    serves(&mut cluster, IN_STORE + 2);
+}
+
+#[test]
+fn the_only_node_outlives_a_lost_log() {
+    let mut cluster = survivor();
+    let node = &mut cluster.nodes[0];
+    fs::remove_dir_all(node.data().join("raft/log")).unwrap();
     let advice = format!("move {} out of the data directory", node.data().join("raft").display());
     for (said, advice) in
         [(refusal(node), "\"bindery recover\" keeps what is left"), (text(&run(node, RECOVER)), &advice)]
     {
-        has(&said, "entry 0 is damaged");
+        has(&said, "the log of this node is lost");
         has(&said, advice);
         assert!(!said.contains("empty"), "{said}");
     }
@@ -129,6 +161,7 @@ fn the_last_of_two_nodes_outlives_a_damaged_log() {
     let node = &mut cluster.nodes[0];
     damage_log(node);
     has(&refusal(node), &format!("if the other nodes are intact, empty {} and", node.data().display()));
+    fs::remove_dir_all(node.data().join("raft/log")).unwrap();
     fails(&run(node, RECOVER), "recover another node");
     // The other files in the folder do not make the node a member.
     fs::remove_dir_all(node.data().join("raft/log")).unwrap();

@@ -41,10 +41,10 @@ pub(in crate::log) trait MetaStore: Send {
 }
 
 /// The current metadata and its store.
-pub(super) struct Meta {
+pub(in crate::log) struct Meta {
     store: Box<dyn MetaStore>,
     meta: Option<LogMeta>,
-    pub truncation: Truncation,
+    pub(super) truncation: Truncation,
 }
 
 impl Meta {
@@ -74,7 +74,7 @@ impl Meta {
     }
 
     /// Records a truncation durably.
-    pub fn set_truncation(&mut self, truncation: Truncation) -> io::Result<()> {
+    pub(super) fn set_truncation(&mut self, truncation: Truncation) -> io::Result<()> {
         self.truncation = truncation;
         // A log without metadata has no entries to truncate.
         let Some(meta) = self.meta.clone() else { return Ok(()) };
@@ -88,7 +88,7 @@ impl Meta {
 }
 
 /// A metadata file with two slots.
-pub(super) struct MetaFile {
+pub(in crate::log) struct MetaFile {
     file: Arc<dyn LogFile>,
     sequence: u64,
     synced_slot: u64,

@@ -1,10 +1,12 @@
 //! Stores entries in preallocated segment files, for the split and segmented layouts.
 //!
-//! Read `record` for the format, `segment` for one file and `meta` for the metadata. This file
-//! combines them into a [`Backend`].
+//! Read `record` for the format, `scan` and `segment` for one file and `meta` for the metadata.
+//! This file combines them into a [`Backend`]. `remains` reads a log that is too damaged for that.
 
 mod meta;
 mod record;
+mod remains;
+mod scan;
 mod segment;
 
 use std::io;
@@ -14,10 +16,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-pub(super) use self::meta::MetaStore;
-use self::meta::{Meta, MetaFile, Truncation};
+use self::meta::Truncation;
+pub(super) use self::meta::{Meta, MetaFile, MetaStore};
 use self::record::{Header, record_bytes};
-use self::segment::{Segment, Tail, ZEROED_BYTES, segment_path};
+pub(crate) use self::remains::Remains;
+use self::segment::{Segment, Tail, ZEROED_BYTES, list_segments, segment_path};
 use super::backend::{Backend, LogError, LogMeta, Opened, OrderCheck, Record, SyncScope, boundary};
 use crate::files::LogFiles;
 use crate::types::LogId;
@@ -41,45 +44,22 @@ pub(super) struct SegmentedLog {
 }
 
 impl SegmentedLog {
-    /// Opens or creates the log in `path`, metadata included, and verifies all of it.
-    pub fn open(files: Arc<dyn LogFiles>, path: &Path, segment_bytes: u64) -> Result<Opened, LogError> {
-        Self::create_directory(&*files, path)?;
-        let meta = MetaFile::open(&*files, path)?;
-        Self::open_entries(files, path, segment_bytes, meta)
-    }
-
-    /// Opens the log with its metadata in `store`, whose current record is `body`.
-    pub fn open_with_meta(
+    /// Opens or creates the log in `path`, and verifies all of it. `open_meta` runs once the
+    /// directory exists.
+    pub fn open(
         files: Arc<dyn LogFiles>,
         path: &Path,
         segment_bytes: u64,
-        store: Box<dyn MetaStore>,
-        body: Option<&[u8]>,
+        open_meta: impl FnOnce() -> Result<Meta, LogError>,
     ) -> Result<Opened, LogError> {
-        Self::create_directory(&*files, path)?;
-        let meta = Meta::new(store, body, path)?;
-        Self::open_entries(files, path, segment_bytes, meta)
-    }
-
-    fn create_directory(files: &dyn LogFiles, path: &Path) -> Result<(), LogError> {
         let fail = |e: io::Error| LogError::io(path, e);
         files.create_directory(path).map_err(fail)?;
         if let Some(parent) = path.parent() {
             files.sync_directory(parent).map_err(fail)?;
         }
-        Ok(())
-    }
-
-    fn open_entries(files: Arc<dyn LogFiles>, path: &Path, segment_bytes: u64, kept: Meta) -> Result<Opened, LogError> {
-        let fail = |e: io::Error| LogError::io(path, e);
+        let kept = open_meta()?;
         let meta = kept.meta().cloned();
-        let mut starts: Vec<u64> = files
-            .list(path)
-            .map_err(fail)?
-            .iter()
-            .filter_map(|name| name.strip_prefix("seg-")?.strip_suffix(".log")?.parse().ok())
-            .collect();
-        starts.sort_unstable();
+        let starts = list_segments(&*files, path).map_err(fail)?;
         if meta.is_none() && !starts.is_empty() {
             return Err(LogError::damaged(path, "there are segments, but vote and identity are lost"));
         }

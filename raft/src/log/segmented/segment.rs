@@ -7,7 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::meta::Truncation;
-use super::record::{ALIGN, HEADER_BYTES, Header};
+use super::record::{HEADER_BYTES, Header};
+use super::scan::Scan;
 use crate::codec::decode_entry;
 use crate::files::{LogFile, LogFiles, rewrite};
 use crate::log::backend::OrderCheck;
@@ -15,10 +16,6 @@ use crate::log::{LogError, Record};
 
 /// The sparse index has one offset per this many entries. A read walks the headers in between.
 const SPARSE_STEP: u64 = 32;
-/// The read-ahead during verification.
-const SCAN_BYTES: usize = 1 << 20;
-/// Verification skips this many zeros at once. The number must be a multiple of [`ALIGN`].
-const ZERO_RUN: [u8; 512] = [0; 512];
 /// The step of [`Segment::zero_ahead`]. It lasts for dozens of small appends, and delays a sync
 /// very little.
 pub(super) const ZEROED_BYTES: usize = 64 << 10;
@@ -40,6 +37,14 @@ pub(super) struct Segment {
 
 pub(super) fn segment_path(log: &Path, start: u64) -> PathBuf {
     log.join(format!("seg-{start:020}.log"))
+}
+
+/// Returns the first index of each segment in the directory `log`, in order.
+pub(super) fn list_segments(files: &dyn LogFiles, log: &Path) -> io::Result<Vec<u64>> {
+    let start = |name: &String| name.strip_prefix("seg-")?.strip_suffix(".log")?.parse().ok();
+    let mut starts: Vec<u64> = files.list(log)?.iter().filter_map(start).collect();
+    starts.sort_unstable();
+    Ok(starts)
 }
 
 /// The state of a segment after its last valid record.
@@ -193,68 +198,4 @@ fn read_header(file: &dyn LogFile, offset: u64) -> io::Result<Header> {
     let mut bytes = [0; HEADER_BYTES];
     file.read_at(&mut bytes, offset)?;
     Header::parse(&bytes).ok_or_else(|| bad(format!("no record at offset {offset}")))
-}
-
-/// A buffered, sequential reader.
-struct Scan {
-    file: Arc<dyn LogFile>,
-    length: u64,
-    buffer: Vec<u8>,
-    at: u64,
-}
-
-impl Scan {
-    fn new(file: Arc<dyn LogFile>) -> io::Result<Scan> {
-        let length = file.length()?;
-        Ok(Scan { file, length, buffer: Vec::new(), at: 0 })
-    }
-
-    /// Returns `length` bytes at `offset`, or `None` if the file is too short.
-    fn bytes(&mut self, offset: u64, length: usize) -> io::Result<Option<&[u8]>> {
-        let end = offset + length as u64;
-        if end > self.length {
-            return Ok(None);
-        }
-        if offset < self.at || end > self.at + self.buffer.len() as u64 {
-            let want = length.max(SCAN_BYTES).min(usize::try_from(self.length - offset).unwrap_or(usize::MAX));
-            self.buffer.resize(want, 0);
-            self.file.read_at(&mut self.buffer, offset)?;
-            self.at = offset;
-        }
-        let from = usize::try_from(offset - self.at).expect("inside the buffer");
-        Ok(Some(&self.buffer[from..from + length]))
-    }
-
-    /// Returns the record at `offset` if it is valid.
-    fn record(&mut self, offset: u64) -> io::Result<Option<(Header, Bytes)>> {
-        let Some(bytes) = self.bytes(offset, HEADER_BYTES)? else { return Ok(None) };
-        let Some(header) = Header::parse(bytes.try_into().expect("a header's length")) else { return Ok(None) };
-        let Some(data) = self.bytes(offset + HEADER_BYTES as u64, header.length as usize)? else { return Ok(None) };
-        Ok(header.matches(data).then(|| (header, Bytes::copy_from_slice(data))))
-    }
-
-    /// Returns whether a valid record from `offset` onwards shows that `index` was durable.
-    /// Ignores records older than `generation`, which are leftovers from a truncation.
-    fn claims_durable(&mut self, offset: u64, index: u64, generation: u64, truncation: Truncation) -> io::Result<bool> {
-        let mut at = offset;
-        while at + HEADER_BYTES as u64 <= self.length {
-            // Most of a tail was zeroed ahead, and no record begins with a zero.
-            if self.bytes(at, ZERO_RUN.len())? == Some(&ZERO_RUN) {
-                at += ZERO_RUN.len() as u64;
-                continue;
-            }
-            if let Some((header, _)) = self.record(at)?
-                && header.generation >= generation
-                && !truncation.cuts(header.index, header.generation)
-            {
-                if header.synced > index && header.index > index {
-                    return Ok(true);
-                }
-                at += header.record_bytes();
-                continue;
-            }
-            at += ALIGN;
-        }
-        Ok(false)
-    }
 }
