@@ -22,6 +22,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::Status;
+use tonic::body::Body;
+use tonic::client::GrpcService;
 use tonic::transport::Channel;
 
 use super::addresses::Addresses;
@@ -29,8 +31,8 @@ use super::breaks::Breaks;
 use super::channels::{Channels, Purpose};
 use super::envelope::Envelope;
 use super::laggards::Laggards;
-use super::snapshot_send;
 use super::stalls::Stalls;
+use super::{large, snapshot_send};
 use crate::blocking::BlockingCalls;
 use crate::codec::{self, MAX_MESSAGE_BYTES};
 use crate::core::snapshot::{Snapshot, SnapshotData};
@@ -44,8 +46,6 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum timeout of a vote request. openraft's suggestion (three quarters of a heartbeat) is
 /// shorter than one sync on a slow disk.
 pub(crate) const MIN_VOTE_TIMEOUT: Duration = Duration::from_millis(200);
-/// The largest message after which a stream continues. Batches of ordinary entries are smaller.
-const KEPT_BUFFER_BYTES: usize = 4 << 20;
 /// Pause between attempts to reach a peer that is down.
 const BACKOFF: Duration = Duration::from_millis(100);
 
@@ -131,18 +131,19 @@ async fn within<T>(limit: Duration, call: impl Future<Output = Result<T, Status>
     }
 }
 
+fn client<S: GrpcService<Body, ResponseBody = Body>>(channel: S) -> RaftClient<S> {
+    RaftClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES).max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
 impl Connection {
-    /// Returns a client for the member, and the address that it uses.
-    fn client(&self, purpose: Purpose) -> Rpc<(RaftClient<Channel>, String)> {
+    /// Returns a channel to the member, and the address that it uses.
+    fn channel(&self, purpose: Purpose) -> Rpc<(Channel, String)> {
         let address = self.dialer.addresses.of(self.envelope.to, &self.member);
         let channel = self.dialer.channels.get(&address, purpose).map_err(|error| {
             self.failed(&address);
             RPCError::Unreachable(Unreachable::new(&error))
         })?;
-        let client = RaftClient::new(channel)
-            .max_decoding_message_size(MAX_MESSAGE_BYTES)
-            .max_encoding_message_size(MAX_MESSAGE_BYTES);
-        Ok((client, address))
+        Ok((channel, address))
     }
 
     /// Records a failed call, so that the next one may try another address.
@@ -155,10 +156,10 @@ impl Connection {
         &self,
         purpose: Purpose,
         limit: Duration,
-        call: impl FnOnce(RaftClient<Channel>) -> F,
+        call: impl FnOnce(Channel) -> F,
     ) -> Rpc<T> {
-        let (client, address) = self.client(purpose)?;
-        let result = within(limit, call(client)).await;
+        let (channel, address) = self.channel(purpose)?;
+        let result = within(limit, call(channel)).await;
         if result.is_err() {
             self.failed(&address);
         }
@@ -174,17 +175,6 @@ impl Connection {
 fn tied_to_call<S: Stream>(requests: S) -> (impl Stream<Item = S::Item>, oneshot::Sender<()>) {
     let (call, ended) = oneshot::channel();
     (requests.take_until(ended), call)
-}
-
-/// Ends `requests` after a large one, and openraft continues with a new call. On both sides, tonic
-/// keeps a buffer for the largest message until the call ends.
-fn until_large<S: Stream<Item: prost::Message> + Unpin>(requests: S) -> impl Stream<Item = S::Item> {
-    futures_util::stream::unfold(Some(requests), |requests| async move {
-        let mut requests = requests?;
-        let request = requests.next().await?;
-        let rest = (prost::Message::encoded_len(&request) <= KEPT_BUFFER_BYTES).then_some(requests);
-        Some((request, rest))
-    })
 }
 
 impl NetStreamAppend<TC> for Connection {
@@ -204,9 +194,10 @@ impl NetStreamAppend<TC> for Connection {
                 return Ok(Box::pin(futures_util::stream::empty()) as BoxStream<'s, _>);
             };
             let requests = futures_util::stream::iter([first]).chain(input).map(|r| codec::append_to_wire(&r));
-            let (requests, call) = tied_to_call(until_large(requests));
+            let (requests, last) = large::split(requests);
+            let (requests, call) = tied_to_call(requests);
             let requests = self.envelope.wrap(requests);
-            let append = |mut client: RaftClient<Channel>| async move { client.append(requests).await };
+            let append = |channel| async move { client(last.appended_by(channel)).append(requests).await };
             let (Dialer { stalls, laggards, breaks, .. }, id) = (&self.dialer, self.envelope.to);
             let carries_entries = self.purpose == Purpose::Append;
             let broke = move |error| {
@@ -239,7 +230,7 @@ impl NetVote<TC> for Connection {
     async fn vote(&mut self, request: VoteRequest<TC>, option: RPCOption) -> Rpc<VoteResponse<TC>> {
         let start = self.dialer.candidacy_start(request.vote)?;
         let request = self.envelope.wrap(codec::vote_request_to_wire(&request));
-        let vote = |mut client: RaftClient<Channel>| async move { client.vote(request).await };
+        let vote = |channel| async move { client(channel).vote(request).await };
         let limit = option.hard_ttl().max(MIN_VOTE_TIMEOUT);
         let response = self.call(Purpose::Control, limit, vote).await?.into_inner();
         // All votes of an election must arrive within one short window, even if this process was
@@ -252,7 +243,7 @@ impl NetVote<TC> for Connection {
 
     async fn pre_vote(&mut self, request: VoteRequest<TC>, option: RPCOption) -> Rpc<VoteResponse<TC>> {
         let request = self.envelope.wrap(codec::vote_request_to_wire(&request));
-        let vote = |mut client: RaftClient<Channel>| async move { client.pre_vote(request).await };
+        let vote = |channel| async move { client(channel).pre_vote(request).await };
         let limit = option.hard_ttl().max(MIN_VOTE_TIMEOUT);
         let response = self.call(Purpose::Control, limit, vote).await?.into_inner();
         codec::vote_response_from_wire(response).map_err(|e| invalid_response(&e))
@@ -266,7 +257,7 @@ impl NetTransferLeader<TC> for Connection {
         _option: RPCOption,
     ) -> Rpc<TransferLeaderResponse<TC>> {
         let request = self.envelope.wrap(codec::transfer_to_wire(&request));
-        let transfer = |mut client: RaftClient<Channel>| async move { client.transfer_leader(request).await };
+        let transfer = |channel| async move { client(channel).transfer_leader(request).await };
         let response = self.call(Purpose::Control, SETUP_TIMEOUT, transfer).await?.into_inner();
         codec::transfer_result_from_wire(response).map_err(|e| invalid_response(&e))
     }
@@ -291,8 +282,8 @@ impl NetSnapshot<TC> for Connection {
         if self.dialer.diverged.load(Ordering::Acquire) {
             return Err(unreachable_peer(&Status::aborted("this node's data differs from the majority's")).into());
         }
-        let (client, address) = self.client(self.purpose)?;
-        let send = snapshot_send::send(client, self.envelope, &self.dialer.blocking, vote, snapshot);
+        let (channel, address) = self.channel(self.purpose)?;
+        let send = snapshot_send::send(client(channel), self.envelope, &self.dialer.blocking, vote, snapshot);
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),

@@ -1,7 +1,7 @@
 //! Sends openraft's messages over gRPC. `service` receives them.
 //!
-//! Read `envelope`, `channels`, `addresses`, `laggards`, `stalls` and `breaks`, then `client` and
-//! `snapshot_send`.
+//! Read `envelope`, `channels`, `addresses`, `laggards`, `stalls`, `breaks` and `large`, then
+//! `client` and `snapshot_send`.
 
 pub(crate) mod addresses;
 pub(crate) mod breaks;
@@ -9,5 +9,6 @@ pub(crate) mod channels;
 pub(crate) mod client;
 pub(crate) mod envelope;
 pub(crate) mod laggards;
+mod large;
 pub(crate) mod snapshot_send;
 pub(crate) mod stalls;

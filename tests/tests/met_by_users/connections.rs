@@ -84,11 +84,7 @@ fn stays_within_memory(cluster: &ProcessCluster, what: &str) {
     });
     let peaks_mib: Vec<u64> = cluster.nodes.iter().map(|node| node.resident_peak_bytes() >> 20).collect();
     println!("{what}: peaks of {peaks_mib:?} MiB");
-    // A leader may still be sending a photo while it applies it: see docs/limits.md.
-    let sender = (cluster.nodes.len() > 1).then(|| cluster.leader());
-    for (node, peak) in peaks_mib.iter().enumerate() {
-        assert!(*peak <= if sender == Some(node) { 155 } else { 128 * 11 / 10 }, "{what}: {peaks_mib:?} MiB");
-    }
+    assert!(peaks_mib.iter().all(|peak| *peak <= 128 * 11 / 10), "{what}: {peaks_mib:?} MiB");
 }
 
 #[test]
@@ -109,8 +105,8 @@ fn u88_replacing_100_000_members_stays_within_the_memory_setting() {
 }
 
 #[test]
-fn u88_photos_of_15_mb_stay_within_the_memory_setting_on_three_nodes() {
-    let cluster = loaded(ClusterOptions::default(), &people(1));
+fn u88_photos_of_15_mb_stay_within_the_memory_setting_on_five_nodes() {
+    let cluster = loaded(ClusterOptions { nodes: 5, ..ClusterOptions::default() }, &people(1));
     for node in &cluster.nodes {
         let photo = node.name.repeat(15_000_000 / node.name.len());
         let mut client = Client::admin(node.ldap).unwrap();
