@@ -5,6 +5,7 @@ use crate::control::{Control, Controls};
 use crate::error::{DecodeError, DecodeErrorKind, MessageError};
 use crate::limits::Limits;
 use crate::list::List;
+use crate::oid::control::TREE_DELETE;
 use crate::request::Request;
 use crate::tag::{CONTROLS, RequestTag};
 
@@ -40,6 +41,16 @@ impl<'a> RequestMessage<'a> {
     }
 }
 
+/// Finds the controls of a tree delete by Ruby's net-ldap, which sends them as a plain SEQUENCE.
+/// It would delete entry by entry if the root DSE did not list the control. Any other SEQUENCE in
+/// that place is an unknown extension, and is ignored.
+#[cold]
+fn mistagged_tree_delete<'a>(operation: u8, mut rest: Reader<'a>, limits: &Limits) -> Option<Controls<'a>> {
+    let controls = List::<Control<'a>>::decode(rest.sequence("controls").ok()?, limits.controls, "controls").ok()?;
+    let is_tree_delete = controls.iter().any(|control| control.oid == TREE_DELETE.as_bytes());
+    (operation == RequestTag::Delete as u8 && is_tree_delete).then_some(controls)
+}
+
 /// Decodes the envelope and passes its protocolOp to `decode_operation`.
 #[inline]
 pub(crate) fn decode_envelope<'a, T>(
@@ -61,10 +72,36 @@ pub(crate) fn decode_envelope<'a, T>(
         // the operation could hide a broken envelope, which must end the connection.
         let controls = match message.optional(CONTROLS, "controls")? {
             Some(controls) => List::<Control<'a>>::decode(controls.reader(), limits.controls, "controls")?,
-            None => List::EMPTY,
+            None if message.is_empty() => List::EMPTY,
+            None => mistagged_tree_delete(protocol_op.tag, message, limits).unwrap_or(List::EMPTY),
         };
         message.skip_unknown("LDAPMessage")?;
         Ok((id, decode_operation(protocol_op)?, controls))
     };
     read().map_err(|cause| MessageError { message_id, operation, cause })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many controls count if a plain SEQUENCE with `content` follows `operation`.
+    fn controls(operation: &[u8], content: &[u8]) -> usize {
+        let message = tlv(0x30, &[b"\x02\x01\x01", operation, &tlv(0x30, content)].concat());
+        RequestMessage::decode(&message, &Limits::default()).unwrap().controls.len()
+    }
+
+    fn tlv(tag: u8, content: &[u8]) -> Vec<u8> {
+        [&[tag, content.len() as u8], content].concat()
+    }
+
+    #[test]
+    fn only_a_tree_delete_may_send_its_controls_as_a_plain_sequence() {
+        let critical = |oid: &str| tlv(0x30, &[&tlv(0x04, oid.as_bytes())[..], b"\x01\x01\xff"].concat());
+        let (delete, unbind) = (tlv(0x4a, b"o=a"), tlv(0x42, b""));
+        assert_eq!(controls(&delete, &critical(TREE_DELETE)), 1);
+        assert_eq!(controls(&delete, &critical("1.2.3")), 0);
+        assert_eq!(controls(&delete, b"\x02\x01\x07"), 0);
+        assert_eq!(controls(&unbind, &critical(TREE_DELETE)), 0);
+    }
 }
