@@ -68,8 +68,7 @@ pub fn main(cli: Cli) -> ExitCode {
         Command::Admin(AdminCommand::Dump(args)) if args.from.is_some() => dump_backup::main(&args),
         Command::Admin(command) => run_client(bindery_ctl::run(command)),
         Command::Completions { shell } => {
-            bindery_ctl::completions(shell, &mut Cli::command());
-            EXIT_DONE
+            run_client(async { bindery_ctl::completions(shell, &mut Cli::command()).map(|()| EXIT_DONE) })
         }
     };
     ExitCode::from(status)

@@ -1,6 +1,7 @@
 //! Connects to a node's administration socket or gRPC address, and fails over to the next one.
 
 use std::collections::VecDeque;
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -358,6 +359,18 @@ impl ConnectArgs {
             (Some(_), None) => Err(CtlError::Usage("--user needs --password-file".into())),
             _ => Ok(Credentials(None)),
         }
+    }
+
+    /// Refuses to read `input` from a pipe that also carries the password. An error about the
+    /// input could otherwise quote the password.
+    pub(crate) fn require_free_stdin(&self, input: &Path) -> Result<(), CtlError> {
+        let is_stdin = |path: &Path| path.as_os_str() == "-";
+        let has_password = self.user.is_some() && self.password_file.as_deref().is_some_and(is_stdin);
+        if has_password && is_stdin(input) && !std::io::stdin().is_terminal() {
+            let why = "standard input cannot hold both the input and --password-file; put one of them in a file";
+            return Err(CtlError::Usage(why.into()));
+        }
+        Ok(())
     }
 
     /// Returns the TLS configuration for TCP connections, or `None` without `--ca`.

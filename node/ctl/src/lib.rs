@@ -86,12 +86,15 @@ pub async fn run(command: AdminCommand) -> Result<u8, CtlError> {
 }
 
 /// Writes the completion script of `command` for `shell` to standard output.
-pub fn completions(shell: clap_complete::Shell, command: &mut clap::Command) {
+///
+/// # Errors
+/// Standard output cannot be written.
+pub fn completions(shell: clap_complete::Shell, command: &mut clap::Command) -> Result<(), CtlError> {
     let name = command.get_name().to_owned();
     // The generator panics if a write fails.
     let mut script = Vec::new();
     clap_complete::generate(shell, command, name, &mut script);
-    output::say(String::from_utf8_lossy(&script).trim_end());
+    output::line(String::from_utf8_lossy(&script).trim_end())
 }
 
 pub use clap_complete::Shell;

@@ -1,8 +1,8 @@
 //! Sends a large append request without copying its commands.
 //!
 //! tonic encodes each message into one buffer, which it copies again when it grows. With a buffer
-//! for each follower, a leader's memory would grow with the size of the cluster. So a large request
-//! bypasses tonic, and follows tonic's own output as the end of the call's body.
+//! for each follower, a leader's memory would grow with the size of the cluster. So a large
+//! request bypasses tonic, and follows tonic's own output as the end of the call's body.
 
 use bindery_proto::raft as wire;
 use bytes::{BufMut, Bytes, BytesMut};

@@ -1,5 +1,7 @@
 //! What the administration commands print, and how they end.
 
+use std::fs::File;
+
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, ProcessCluster, SUFFIX};
 use bindery_wire::request::ChangeOperation;
@@ -167,4 +169,53 @@ fn a_cluster_that_is_forming_does_not_call_the_right_password_wrong() {
     let (endpoint, password) = (node.grpc.to_string(), file(node, "pw", "secret"));
     let login = ["index", "list", "--endpoint", &endpoint, "--user", ADMIN_DN, "--password-file", &password];
     fails(&bindery(&login).output().unwrap(), "does not hold the directory yet");
+}
+
+#[test]
+fn a_piped_password_is_never_taken_for_the_input() {
+    let commands: [&[&str]; 6] = [
+        &["config", "apply", "-"],
+        &["access", "set", "-"],
+        &["index", "add", "--file", "-"],
+        &["schema", "add", "-"],
+        &["load", "-"],
+        &["passwd", "--admin"],
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    let password = folder.path().join("password");
+    std::fs::write(&password, "hush-hush\n").unwrap();
+    for command in commands {
+        let mut command = bindery(&[command, &["--user", ADMIN_DN, "--password-file", "-"]].concat());
+        let output = command.arg("--data").arg(folder.path()).stdin(File::open(&password).unwrap()).output().unwrap();
+        has(&text(&output), "standard input cannot hold both");
+        assert!(output.status.code() == Some(2) && !text(&output).contains("hush"), "{output:?}");
+    }
+}
+
+#[test]
+fn completions_that_cannot_be_written_are_a_failure() {
+    let full = File::options().write(true).open("/dev/full").unwrap();
+    fails(&bindery(&["completions", "bash"]).stdout(full).output().unwrap(), "standard output");
+}
+
+#[test]
+fn locking_a_container_warns_that_its_people_can_still_log_in() {
+    let cluster = loaded(single(), &format!("{TOP}{}", person("ada", "secret")));
+    let node = &cluster.nodes[0];
+    succeeds(&node.admin(&["account", "lock", SUFFIX]), "a lock does not extend to");
+    login(node, "ada");
+    assert!(!text(&node.admin(&["account", "lock", &dn("ada")])).contains("warning"));
+}
+
+#[test]
+fn adding_a_viewer_warns_about_an_administrator_that_nobody_asked_for() {
+    let folder = tempfile::tempdir().unwrap();
+    let warns = |name: &str, more: &[&str]| {
+        let path = folder.path().join(name);
+        let output = bindery(&[&["certs", "init", path.to_str().unwrap(), "node1"], more].concat()).output().unwrap();
+        succeeds(&output, "node1");
+        text(&output).contains("is a new administrator")
+    };
+    assert!(!warns("usual", &[]) && !warns("usual", &["--viewer", "grafana"]));
+    assert!(!warns("named", &["--admin", "alice"]) && warns("named", &["--viewer", "grafana"]));
 }

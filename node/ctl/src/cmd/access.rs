@@ -97,6 +97,7 @@ enum AccessAction {
 /// # Errors
 /// The file is unreadable or has no rules, or the cluster refuses the rules.
 pub async fn set_file(connect: &ConnectArgs, file: &Path, force: bool) -> Result<u32, CtlError> {
+    connect.require_free_stdin(file)?;
     let value = plain_lines(&text_file::read(file)?);
     if value.trim().is_empty() {
         return Err(CtlError::Local(format!("{}: the file contains no rules", file.display())));

@@ -85,6 +85,14 @@ pub(crate) async fn run(args: AccountArgs) -> Result<(), CtlError> {
         }
         AccountAction::Lock { dn } => {
             let changed = connection.change(LockAccountRequest { dn: dn.clone() }, Client::lock_account).await?.changed;
+            // The lock has succeeded, even if this fails.
+            if let Ok(after) = connection.read(GetAccountRequest { dn: dn.clone() }, Client::get_account).await
+                && after.state() == AccountState::NoPassword
+            {
+                output::note(&format!(
+                    "warning: {dn} has no password; a lock does not extend to members of a group, or to entries below it"
+                ));
+            }
             match args.format.output {
                 Format::Json => output::json(&serde_json::json!({ "changed": changed })),
                 Format::Table if changed => output::line(&format!("{dn} is locked")),

@@ -120,6 +120,7 @@ pub(crate) async fn run(args: ConfigArgs) -> Result<(), CtlError> {
 /// # Errors
 /// The file is unreadable or invalid, or the cluster refuses a change.
 pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Result<u32, CtlError> {
+    connect.require_free_stdin(file)?;
     let text = text_file::read(file)?;
     let mut parsed =
         config_lines::read(&text).map_err(|error| CtlError::Local(format!("{}: {error}", file.display())))?;

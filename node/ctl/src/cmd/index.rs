@@ -82,7 +82,7 @@ pub(crate) async fn run(args: IndexArgs) -> Result<(), CtlError> {
     match args.action {
         IndexAction::Add { attributes, types, file } => {
             let indexes = match file {
-                Some(path) => definitions(&path)?,
+                Some(path) => args.connect.require_free_stdin(&path).and_then(|()| definitions(&path))?,
                 None => index_lines::definitions(&attributes.unwrap_or_default(), &types.unwrap_or_default())
                     .map_err(|error| CtlError::Usage(error.to_string()))?,
             };

@@ -33,6 +33,7 @@ pub struct PasswdArgs {
 
 pub(crate) async fn run(args: PasswdArgs) -> Result<(), CtlError> {
     let whose = args.dn.as_deref().unwrap_or("the administrator");
+    args.connect.require_free_stdin(args.new_password_file.as_deref().unwrap_or("-".as_ref()))?;
     let password = match &args.new_password_file {
         Some(path) => password::from_file(path)?,
         None => password::new_password(&format!("New password for {whose}"))?,

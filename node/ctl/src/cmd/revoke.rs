@@ -42,6 +42,9 @@ pub async fn run(args: &RevokeArgs) -> Result<u8, CtlError> {
     let request = RevokeRequest { names: args.names.clone(), serials: args.serial.clone(), undo: args.undo };
     let list = args.connect.connect().await?.change(request, Client::revoke).await?;
     output::warn(&list.warnings);
+    if args.undo && args.format.output == Format::Table {
+        output::note("the list now reads:");
+    }
     match args.format.output {
         Format::Json => output::json(&serde_json::json!({ "names": list.names, "serials": list.serials }))?,
         Format::Table if list.names.is_empty() && list.serials.is_empty() => output::line("no certificate is revoked")?,

@@ -146,6 +146,7 @@ fn printed(definition: &SchemaDefinition) -> Printed<'_> {
 /// # Errors
 /// A file cannot be read, or the cluster refuses it.
 pub async fn add_files(connect: &ConnectArgs, files: &[PathBuf], replace: bool) -> Result<AddSchemaReply, CtlError> {
+    files.iter().try_for_each(|file| connect.require_free_stdin(file))?;
     let files = read(files)?;
     let mut connection = connect.connect().await?;
     connection.change(AddSchemaRequest { files, replace }, Client::add_schema).await

@@ -160,9 +160,12 @@ pub async fn authorise(
     let (user, password) = match offer(listener, permission, caller, metadata)? {
         Offer::Trusted => return Ok(None),
         Offer::Nothing => {
-            return Err(Status::unauthenticated(
-                "administration over TCP needs an administrator's certificate or the administrator's password",
-            ));
+            let shown = caller.and_then(|caller| caller.certificate.as_ref());
+            let is_viewer = shown.is_some_and(|shown| shown.identity.role == Role::Viewer);
+            return Err(Status::unauthenticated(format!(
+                "administration over TCP needs an administrator's certificate or the administrator's password{}",
+                if is_viewer { "; a viewer's certificate shows only the cluster's state" } else { "" }
+            )));
         }
         Offer::Credentials { user, password } => (user, password),
     };

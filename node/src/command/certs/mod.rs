@@ -20,6 +20,9 @@ use crate::tls::revocation::serial_of;
 use authority::{Authority, Names, RENEW_BELOW_DAYS};
 use owner::Owner;
 
+/// The administrator that `certs init` provides unless it is told otherwise.
+const DEFAULT_ADMIN: &str = "admin";
+
 /// Manage the cluster's certificate authority (CA) and certificates
 ///
 /// Each node and administrator gets a directory with ca.crt, tls.crt and tls.key. Copy only that
@@ -59,8 +62,8 @@ struct InitArgs {
     /// Remove the hosts that are not listed; a node without a list keeps its hosts
     #[arg(long)]
     replace_hosts: bool,
-    /// Administrators, who may run any command
-    #[arg(long, value_name = "NAME", default_value = "admin")]
+    /// Administrators, who may run any command [default: admin]
+    #[arg(long, value_name = "NAME")]
     admin: Vec<String>,
     /// Create no administrator's certificate
     #[arg(long, conflicts_with = "admin")]
@@ -150,9 +153,9 @@ fn init(args: &InitArgs) -> Result<(), String> {
         let (name, hosts) = node.split_once('=').unwrap_or((node, ""));
         wanted.push((name, Role::Node, hosts));
     }
-    if !args.no_admin {
-        wanted.extend(args.admin.iter().map(|name| (name.as_str(), Role::Admin, "")));
-    }
+    let has_default_admin = args.admin.is_empty() && !args.no_admin;
+    wanted.extend(has_default_admin.then_some((DEFAULT_ADMIN, Role::Admin, "")));
+    wanted.extend(args.admin.iter().map(|name| (name.as_str(), Role::Admin, "")));
     wanted.extend(args.reader.iter().map(|name| (name.as_str(), Role::Reader, "")));
     wanted.extend(args.viewer.iter().map(|name| (name.as_str(), Role::Viewer, "")));
     for (at, (name, ..)) in wanted.iter().enumerate() {
@@ -168,10 +171,18 @@ fn init(args: &InitArgs) -> Result<(), String> {
     }
     let owner = Owner::new(args.signing.owner);
     let authority_dir = args.signing.ca.as_ref().unwrap_or(&args.dir);
+    let adds_admin =
+        has_default_admin && authority_dir.join("ca.key").exists() && !args.dir.join(DEFAULT_ADMIN).exists();
     let authority = Authority::open_or_create(authority_dir, args.cluster.as_deref())?;
     for (name, role, hosts) in wanted {
         let identity = Identity { cluster: authority.cluster.clone(), role, name: name.to_owned() };
         provide(args, &authority, &owner, identity, hosts)?;
+    }
+    if adds_admin {
+        output::note(&format!(
+            "warning: {} is a new administrator; delete that directory if you want none, and pass --no-admin next time",
+            args.dir.join(DEFAULT_ADMIN).display()
+        ));
     }
     spread_authority(&authority, &args.dir, &owner)?;
     let copy = |path: &Path| owner.write(path, authority.pem.as_bytes(), false);

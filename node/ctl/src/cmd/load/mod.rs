@@ -174,6 +174,7 @@ pub async fn load(
     options: LoadOptions,
     report: &Report,
 ) -> Result<LoadSummary, CtlError> {
+    connect.require_free_stdin(file)?;
     let (input, total_bytes) = input::open(file)?;
     report.begin(total_bytes);
     let mut connection = connect.connect().await?;
