@@ -122,6 +122,7 @@ pub fn own(status: &ClusterStatus) -> proto::NodeStatus {
         checkpoint: status.durable,
         matched: member.and_then(|member| member.matched),
         cluster_id: status.cluster_id.clone().unwrap_or_default(),
+        disk_hangs: status.disk_hangs,
         has_foreign_caller: status.has_foreign_caller,
         leader: status.leader_name.clone().unwrap_or_default(),
         ..proto::NodeStatus::default()

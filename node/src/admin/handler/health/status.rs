@@ -92,9 +92,11 @@ fn follower_elsewhere(status: &StatusReply) -> Option<&NodeStatus> {
     status.nodes.iter().find(follows).filter(|_| status.leader.is_empty())
 }
 
-/// Returns the names of the members and outsiders that act as the leader.
+/// Returns the names of the members and outsiders that act as the leader. A deposed one keeps its
+/// role while its disk hangs, but it hears no quorum and so takes no writes.
 pub fn leaders(status: &StatusReply) -> Vec<&str> {
-    names(status, |node| node.role() == Role::Leader)
+    let is_deposed = |node: &NodeStatus| node.leader.is_empty() && node.term < status.term;
+    names(status, |node| node.role() == Role::Leader && !is_deposed(node))
 }
 
 fn names(status: &StatusReply, is_meant: impl Fn(&NodeStatus) -> bool) -> Vec<&str> {
@@ -226,7 +228,9 @@ fn serving(status: &StatusReply, node: &NodeStatus) -> HealthFinding {
         return ok("serving", &node.name, what.to_owned());
     }
     // A node that is joining or catching up only needs time, so that is not critical.
-    let needs_operator = node.role() == Role::Stopped || node.damaged || node.writes_blocked;
+    let voters = || status.nodes.iter().filter(|node| node.voter);
+    let stops_writes = node.disk_hangs && voters().filter(|node| node.disk_hangs).count() * 2 >= voters().count();
+    let needs_operator = node.role() == Role::Stopped || node.damaged || node.writes_blocked || stops_writes;
     let level = if needs_operator { HealthLevel::Critical } else { HealthLevel::Warning };
     finding("serving", &node.name, level, node.trouble.clone(), "see the node's log for details")
 }
@@ -412,6 +416,29 @@ mod tests {
 
     fn one(check: &str, node: &str, level: HealthLevel) -> Vec<(String, String, HealthLevel)> {
         vec![(check.to_owned(), node.to_owned(), level)]
+    }
+
+    #[test]
+    fn a_deposed_leader_is_a_split_only_if_it_can_still_write() {
+        let with_old_leader = |hears: &str| {
+            found(|status| {
+                (status.term, status.nodes[0].term, status.nodes[1].term) = (2, 2, 1);
+                (status.nodes[0].leader, status.nodes[1].leader) = ("a".into(), hears.into());
+                status.nodes[..2].iter_mut().for_each(|node| node.set_role(Role::Leader));
+            })
+        };
+        assert_eq!(with_old_leader(""), []);
+        assert_eq!(with_old_leader("b"), one("split", "", HealthLevel::Critical));
+    }
+
+    #[test]
+    fn hanging_disks_are_critical_once_they_stop_writes() {
+        let levels = |count: usize| {
+            let hang = |node: &mut NodeStatus| (node.disk_hangs, node.trouble) = (true, "hangs".into());
+            let findings = found(|status| status.nodes[..count].iter_mut().for_each(hang));
+            findings.into_iter().map(|(.., level)| level).collect::<Vec<_>>()
+        };
+        assert_eq!((levels(1), levels(2)), (vec![HealthLevel::Warning], vec![HealthLevel::Critical; 2]));
     }
 
     #[test]
