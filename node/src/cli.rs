@@ -13,6 +13,7 @@ use crate::command::dump_backup;
 use crate::command::import_openldap::{self, ImportArgs};
 use crate::command::recover::{self, RecoverArgs};
 use crate::command::restore::{self, RestoreArgs};
+use crate::command::salvage::{self, SalvageArgs};
 use crate::command::serve::{self, ServeArgs};
 use crate::command::support::run_client;
 
@@ -42,6 +43,7 @@ enum Command {
     Check(CheckArgs),
     Restore(RestoreArgs),
     Recover(RecoverArgs),
+    Salvage(SalvageArgs),
     Certs(CertsArgs),
     ImportOpenldap(ImportArgs),
     #[command(flatten)]
@@ -63,6 +65,7 @@ pub fn main(cli: Cli) -> ExitCode {
         Command::Check(args) => check::main(&args),
         Command::Restore(args) => restore::main(&args),
         Command::Recover(args) => recover::main(&args),
+        Command::Salvage(args) => salvage::main(&args),
         Command::Certs(args) => certs::main(&args),
         Command::ImportOpenldap(args) => run_client(import_openldap::run(args)),
         Command::Admin(AdminCommand::Dump(args)) if args.from.is_some() => dump_backup::main(&args),

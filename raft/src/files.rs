@@ -39,7 +39,7 @@ pub trait LogFile: Debug + Send + Sync {
 }
 
 /// Returns whether the disk could not read a sector, or the file system's checksum failed.
-pub(crate) fn is_unreadable(error: &io::Error) -> bool {
+pub fn is_unreadable(error: &io::Error) -> bool {
     const EIO: i32 = 5;
     error.raw_os_error() == Some(EIO)
 }

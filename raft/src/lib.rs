@@ -50,7 +50,7 @@ pub use data_dir::recover::{Loss, apply_whole_log, log_origin, stored_cluster_id
 pub use data_dir::restore::NewCluster;
 pub use errands::{Errand, Errands};
 pub use error::{BarrierError, ChangeError, ProposeError, StartError};
-pub use files::{LogFile, LogFiles, OsFiles};
+pub use files::{LogFile, LogFiles, OsFiles, is_unreadable};
 pub use machine::{Applied, Body, Committed, Machine, MachineError, MembershipRecord, SnapshotSink, SnapshotSource};
 pub use network::{
     BULK_PING_TIMEOUT, CONNECT_TIMEOUT, ConnectError, KEEPALIVE, Network, Sender, TcpNetwork, endpoint, server,

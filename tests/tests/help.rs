@@ -25,6 +25,7 @@ const TESTED_ELSEWHERE: &[&str] = &[
     "bindery member replace",
     "bindery member promote",
     "bindery recover",
+    "bindery salvage",
 ];
 /// These examples start nodes, so each needs its own ports and data directory.
 const ISOLATED: &[&str] = &["bindery demo", "bindery serve"];

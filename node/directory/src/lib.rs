@@ -82,5 +82,6 @@ pub use whole::consistency::CheckReport;
 pub use whole::incoming::{Incoming, Placed};
 pub use whole::index_range::IndexRange;
 pub use whole::load_store::{LoadWriter, framer};
+pub use whole::salvage::Salvaged;
 pub use whole::snapshot::{Restore, SnapshotReader};
 pub use whole::{bulk, bundle, mirror};

@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use super::support::print_error;
 use crate::host::{lock, units};
+use crate::replica::data_dir;
 
 /// Check a stopped node's data: checksums, structure, free space and indexes
 ///
@@ -101,13 +102,13 @@ pub fn main(args: &CheckArgs) -> u8 {
 
 fn run(data: &Path, memory_bytes: u64) -> Result<(CheckReport, u64), String> {
     let folder = data.join("store");
-    // Opening a missing store would create an empty one.
     if !folder.is_dir() {
         return Err(format!(
             "{}: found no directory of a node; pass the node's data directory with --data",
             data.display()
         ));
     }
+    data_dir::require_store(data)?;
     let _lock = lock::data_directory(data).map_err(|error| error.to_string())?;
     let arena_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
     let options = DirectoryOptions {
@@ -117,7 +118,7 @@ fn run(data: &Path, memory_bytes: u64) -> Result<(CheckReport, u64), String> {
     let failed = |error: bindery_directory::DirectoryError| {
         format!(
             "{}: {error}\nIf other nodes have the data, this node can get it from them: stop it, move its data directory \
-             aside, and restart it with an empty one.",
+             aside, and restart it with an empty one. Otherwise see \"bindery salvage\".",
             folder.display()
         )
     };
@@ -171,7 +172,7 @@ fn print(summary: &Summary<'_>, format: Format) -> Result<(), bindery_ctl::CtlEr
     match problems {
         0 => output::line("all is well"),
         _ => output::line(&format!(
-            "{}; rebuild this node from another one, or restore a backup",
+            "{}; rebuild this node from another one, or restore a backup and see \"bindery salvage\"",
             output::counted(problems, "problem", "problems")
         )),
     }

@@ -1,6 +1,6 @@
-//! The subcommands that this crate implements, one per module, and their helpers `support` and
-//! `scratch`. Start with `serve`, which runs a node. The commands that only call a running node
-//! are in `bindery_ctl`.
+//! The subcommands that this crate implements, one per module, and their helpers `support`,
+//! `scratch` and `offline`. Start with `serve`, which runs a node. The commands that only call a
+//! running node are in `bindery_ctl`.
 
 pub mod bench;
 pub mod certs;
@@ -8,8 +8,10 @@ pub mod check;
 pub mod demo;
 pub mod dump_backup;
 pub mod import_openldap;
+mod offline;
 pub mod recover;
 pub mod restore;
+pub mod salvage;
 mod scratch;
 pub mod serve;
 pub mod support;

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use bindery_ctl::output::{self, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::{Directory, DirectoryError, SnapshotReader};
-use bindery_raft::{Loss, MachineError, StartError, SystemRandomness, apply_whole_log};
+use bindery_raft::{Loss, StartError};
 use bindery_store::OsFiles;
 use clap::Args;
 
+use super::offline::{self, ReplayError};
 use super::restore;
 use super::serve::ServeArgs;
 use super::support::print_error;
@@ -22,8 +23,7 @@ use crate::replica::data_dir::{
     BEFORE_RECOVERY, PARTS, RECOVERED, RECOVERING, RestoreCutOff, commit_recovery, finish_recovery,
     restore_was_interrupted,
 };
-use crate::replica::machine::{DirectoryMachine, Fetch, Sources};
-use crate::replica::options::{directory_options, raft_options};
+use crate::replica::options::directory_options;
 
 /// Printed if `--force-new-cluster` is missing.
 const EXPLANATION: &str = "\
@@ -36,7 +36,7 @@ Do this only if at least half of the nodes are lost for good. If they can be res
 The old data is kept in the data directory, under before-recovery, so the disk needs room for a second store.
 Stop the node and run the command again with --force-new-cluster";
 /// The advice if this node lacks a part of the data.
-const ELSEWHERE: &str = "recover another node, or restore a backup";
+const ELSEWHERE: &str = "recover another node, or restore a backup (\"bindery salvage\" exports what is left here)";
 
 /// Create a new cluster from a surviving node after a permanent loss of quorum
 ///
@@ -156,7 +156,7 @@ fn build(config: &Config, making: &Path, accepts_loss: bool) -> Result<(), AnyEr
     // Applying a bulk load replaces the store for good, although the entry may be uncommitted.
     if directory.has_staged_load()? {
         drop(directory);
-        copy_files(&folder, &copy).map_err(failed)?;
+        std::fs::create_dir(&copy).and_then(|()| offline::copy_store(&folder, &copy)).map_err(failed)?;
         directory = open(&copy, config)?;
     }
     replay(&directory, config, accepts_loss)?;
@@ -181,24 +181,9 @@ fn explain(error: DirectoryError) -> String {
     if error.is_damage() { format!("{error}; {ELSEWHERE}") } else { error.to_string() }
 }
 
-fn copy_files(from: &Path, to: &Path) -> std::io::Result<()> {
-    std::fs::create_dir(to)?;
-    for entry in std::fs::read_dir(from)? {
-        let entry = entry?;
-        if entry.path().is_file() {
-            std::fs::copy(entry.path(), to.join(entry.file_name()))?;
-        }
-    }
-    Ok(())
-}
-
-/// Applies the entire local log, including uncommitted entries. Takes no checkpoint.
+/// Applies the log, and reports or refuses a loss of writes.
 fn replay(directory: &Directory, config: &Config, accepts_loss: bool) -> Result<(), AnyError> {
-    let machine = DirectoryMachine::new(directory.clone(), Arc::new(NoPeers)).map_err(explain)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
-    let options = raft_options(config);
-    let loss = match runtime.block_on(apply_whole_log(&options, Arc::new(machine), &SystemRandomness)) {
+    let loss = match offline::replay(directory, config, ELSEWHERE) {
         Ok(Loss::Nothing) => return Ok(()),
         Ok(Loss::End) => "has lost the end of its log, so the writes",
         Ok(Loss::Damage { .. }) if accepts_loss => "has a damaged log, so the writes",
@@ -211,8 +196,10 @@ fn replay(directory: &Directory, config: &Config, accepts_loss: bool) -> Result<
             )
             .into());
         }
-        Err(StartError::NotMember { .. }) => "has no log, so any writes",
-        Err(error) => return Err(advise(&error, &config.data).into()),
+        Err(ReplayError::Log(StartError::NotMember { .. })) => "has no log, so any writes",
+        Err(ReplayError::Log(error)) => return Err(advise(&error, &config.data).into()),
+        Err(ReplayError::Store(error)) => return Err(explain(error).into()),
+        Err(error) => return Err(error.into()),
     };
     if let index @ 1.. = directory.view().applied_index() {
         output::note(&format!("{} {loss} after log index {} are lost", config.data.display(), grouped(index)));
@@ -236,18 +223,6 @@ fn advise(error: &StartError, data: &Path) -> String {
             format!("this node was removed from its cluster, so its data may be old; {ELSEWHERE}\n{last_resort}")
         }
         _ => error.to_string(),
-    }
-}
-
-/// Fails every fetch, because no other node is left.
-struct NoPeers;
-
-impl Fetch for NoPeers {
-    fn fetch(&self, directory: &Directory, contains: u64, _from: Sources<'_>) -> Result<(), MachineError> {
-        Err(MachineError::new(match directory.damage() {
-            Some(damage) => format!("block {} of the store is damaged; {ELSEWHERE}", damage.block),
-            None => format!("the bulk load at log index {contains} never reached this node; {ELSEWHERE}"),
-        }))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A private temporary folder for an unpacked backup.
+//! A private temporary folder for an unpacked backup or the copy of a store.
 //!
 //! A killed command leaves its folder behind, which is as large as the store. The next command
 //! removes it. To tell it from one in use, each command holds a lock while its data exists.
@@ -27,7 +27,7 @@ impl Scratch {
     /// Creates a folder in `parent`, and removes the abandoned ones there.
     pub fn new(parent: &Path) -> Result<Scratch, AnyError> {
         remove_abandoned(parent);
-        let failed = |error| format!("cannot unpack the backup: {error} (set TMPDIR to use another location)");
+        let failed = |error| format!("cannot create a temporary folder: {error} (set TMPDIR to use another location)");
         let folder =
             tempfile::Builder::new().prefix(PREFIX).permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
         let folder = folder.map_err(failed)?;

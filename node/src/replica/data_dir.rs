@@ -25,6 +25,19 @@ pub fn create_parts(data: &Path) -> io::Result<()> {
     sync_folder(data)
 }
 
+/// Returns the path of the store's file.
+pub fn store_file(data: &Path) -> PathBuf {
+    data.join("store/store")
+}
+
+/// Fails unless `data` has a store. Opening a missing one would create it.
+pub fn require_store(data: &Path) -> Result<(), String> {
+    match store_file(data).is_file() {
+        true => Ok(()),
+        false => Err(format!("{} is missing; pass the node's data directory with --data", store_file(data).display())),
+    }
+}
+
 /// Fails if `part` is a link to nothing.
 pub fn check_link(part: &Path) -> io::Result<()> {
     if part.is_symlink() && !part.exists() {

@@ -86,7 +86,8 @@ impl Fetch for Fetcher {
                     failures.join("; ")
                 ),
             };
-            tracing::warn!(contains, damage, "the directory could not be fetched yet: {why}");
+            let salvage = if damage.is_some() { ", and see \"bindery salvage\" for the newer entries" } else { "" };
+            tracing::warn!(contains, damage, "the directory could not be fetched yet: {why}{salvage}");
         }
         Ok(false)
     }

@@ -28,8 +28,8 @@ pub fn report(cluster: &Cluster, directory: &Directory) -> Option<String> {
     let damage = directory.damage()?;
     Some(match cluster.is_sole_member() {
         true => format!(
-            "{damage}, and no other node has a copy: check the disk; stop the node and move \"store\" aside, so that \
-             the log rebuilds it; if that fails, put it back and restore a backup"
+            "{damage}, and no other node has a copy: check the disk; stop the node, save the intact entries with \
+             \"bindery salvage\", and move \"store\" aside, so that the log rebuilds it; if that fails, restore a backup"
         ),
         false => {
             format!("{damage}: this node repairs it as soon as a node with an intact store answers; check the disk")

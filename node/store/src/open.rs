@@ -188,7 +188,7 @@ fn fit_to_newest(mut words: Vec<u64>, newest: &Meta) -> Option<Vec<u64>> {
 
 fn read_meta(file: &StoreFile, slot: u64, length: u64) -> Result<Meta, StoreError> {
     if length < CHUNK_BLOCKS * BLOCK_BYTES as u64 {
-        return Err(StoreError::Format("shorter than the shortest store"));
+        return Err(StoreError::Corrupt { block: slot, what: "the file is shorter than any store" });
     }
     let mut bytes = vec![0; BLOCK_BYTES];
     file.read(slot * BLOCK_BYTES as u64, &mut bytes)?;

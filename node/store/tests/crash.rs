@@ -183,7 +183,7 @@ fn a_foreign_file_is_rejected_and_left_unchanged() {
     let file = bindery_store::FileSystem::open(&files, Path::new(PATH), true).unwrap();
     file.write_at(0, &[1; 4096]).unwrap();
     let refused = Store::open(Arc::new(files.clone()), Path::new(PATH), options());
-    assert!(matches!(refused, Err(StoreError::Format(_))));
+    assert!(matches!(refused, Err(StoreError::Corrupt { .. })));
     assert_eq!(files.bytes(Path::new(PATH)), [1; 4096]);
 }
 

@@ -15,7 +15,7 @@ use crate::core::apply::committed;
 use crate::error::StartError;
 use crate::files::is_unreadable;
 use crate::log::{LogIdentity, Remains, Salvaged};
-use crate::machine::Machine;
+use crate::machine::{Machine, MachineError};
 use crate::options::Options;
 use crate::types::{Entry, log_id};
 
@@ -66,7 +66,8 @@ pub enum Loss {
 ///
 /// # Errors
 /// Fails if the data directory does not belong to a member, nothing is left of its log, the log
-/// starts after the machine's state, or the machine cannot apply an entry.
+/// starts after the machine's state, or the machine cannot apply an entry. It then has the entries
+/// before that one.
 pub async fn apply_whole_log(
     options: &Options,
     machine: Arc<dyn Machine>,
@@ -120,8 +121,8 @@ async fn apply_log(options: &Options, machine: Arc<dyn Machine>, salvaged: Salva
     loop {
         let entries = log.read_some(next, u64::MAX, BATCH_BYTES).await.map_err(|error| failed(error.to_string()))?;
         let Some(last) = entries.last().map(|entry| entry.log_id.index) else { break };
-        let (machine, entries) = (machine.clone(), entries.into_iter().map(committed).collect::<Vec<_>>());
-        let applied = tokio::task::spawn_blocking(move || machine.apply(entries)).await;
+        let machine = machine.clone();
+        let applied = tokio::task::spawn_blocking(move || apply(&*machine, entries)).await;
         applied.map_err(|error| failed(error.to_string()))?.map_err(|error| failed(error.to_string()))?;
         next = last + 1;
     }
@@ -131,8 +132,16 @@ async fn apply_log(options: &Options, machine: Arc<dyn Machine>, salvaged: Salva
 
 /// Returns how many entries are known to be lost.
 fn apply_remains(remains: &Remains, machine: &dyn Machine) -> io::Result<u64> {
-    let apply = |batch: Vec<Entry>| machine.apply(batch.into_iter().map(committed).collect()).map_err(io::Error::other);
-    let known =
-        remains.read(machine.applied().position.as_ref().map(log_id), BATCH_BYTES, |batch| apply(batch).map(drop))?;
+    let applied = machine.applied().position.as_ref().map(log_id);
+    let known = remains.read(applied, BATCH_BYTES, |batch| apply(machine, batch).map_err(io::Error::other))?;
     Ok(known.saturating_sub(next_index(machine)))
+}
+
+/// Applies all entries before the first one that fails, although a batch fails as a whole.
+fn apply(machine: &dyn Machine, batch: Vec<Entry>) -> Result<(), MachineError> {
+    let batch: Vec<_> = batch.into_iter().map(committed).collect();
+    if machine.apply(batch.clone()).is_ok() {
+        return Ok(());
+    }
+    batch.into_iter().try_for_each(|entry| machine.apply(vec![entry]).map(drop))
 }

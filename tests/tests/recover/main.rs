@@ -1,7 +1,9 @@
-//! `bindery recover` and `bindery restore`, which make a stopped node the first of a new cluster.
+//! `bindery recover` and `bindery restore`, which make a stopped node the first of a new cluster,
+//! and `bindery salvage`.
 
 mod interrupted;
 mod obstacles;
+mod salvage;
 
 use std::process::{Command, Output};
 use std::time::Duration;

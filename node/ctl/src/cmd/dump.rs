@@ -34,7 +34,7 @@ pub struct DumpArgs {
     #[arg(long, value_name = "FILTER", default_value = "", hide_default_value = true)]
     pub filter: String,
     /// Output file, which appears only once it is complete [default: standard output]
-    #[arg(short = 'o', long = "out", value_name = "FILE", value_parser = PathBufValueParser::new().try_map(not_a_format))]
+    #[arg(short = 'o', long = "out", value_name = "FILE", value_parser = ldif_path())]
     out: Option<PathBuf>,
     /// Do not fold long lines, so that grep and sed see whole values
     #[arg(long)]
@@ -47,14 +47,14 @@ pub struct DumpArgs {
     pub from: Option<PathBuf>,
 }
 
-/// Refuses the values that `-o` has in other commands, where it selects the format.
-fn not_a_format(path: PathBuf) -> Result<PathBuf, String> {
-    match path.to_str() {
+/// Parses the file after `-o`. Refuses the values that select the format in other commands.
+pub fn ldif_path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(|path| match path.to_str() {
         Some(name @ ("json" | "table")) => {
             Err(format!("a dump is always LDIF, and -o names its file; write ./{name} for a file of that name"))
         }
         _ => Ok(path),
-    }
+    })
 }
 
 impl DumpArgs {

@@ -15,6 +15,7 @@ use crate::tree::records::Published;
 use crate::whole::consistency::{self, CheckReport};
 use crate::whole::install::{self, Source};
 use crate::whole::load_store::{self, LoadWriter};
+use crate::whole::salvage::{self, Salvaged};
 use crate::whole::snapshot::SnapshotReader;
 use arc_swap::ArcSwap;
 use bindery_store::{
@@ -184,6 +185,16 @@ impl Directory {
     pub fn check(&self, progress: &mut dyn FnMut(u64, u64)) -> Result<CheckReport, DirectoryError> {
         let (store, view) = self.store_and_view()?;
         consistency::check(&store, &view, progress)
+    }
+
+    /// Calls `visit` with what is left of each entry in a damaged store. Children may precede
+    /// their parents.
+    ///
+    /// # Errors
+    /// Stops at the first error from `visit`, or from the store unless it is a damaged page.
+    pub fn salvage<E: From<DirectoryError>>(&self, visit: impl FnMut(Salvaged) -> Result<(), E>) -> Result<(), E> {
+        let version = self.0.current.load_full();
+        salvage::salvage(&version.view, version.state.next_id, visit)
     }
 
     /// Returns a view of the newest version.

@@ -12,6 +12,7 @@
 //! * `uuids` finds the entries that loads have given the same `entryUUID`.
 //! * `index_range` produces the posting lists of an online index build.
 //! * `consistency` checks the trees against each other, using `pair_sum` for indexes.
+//! * `salvage` reads the entries that a damaged store still has.
 
 pub mod bulk;
 pub mod bundle;
@@ -22,5 +23,6 @@ pub(crate) mod install;
 pub(crate) mod load_store;
 pub mod mirror;
 pub(crate) mod pair_sum;
+pub(crate) mod salvage;
 pub(crate) mod snapshot;
 mod uuids;

@@ -19,6 +19,17 @@ impl NormRdn {
         (rest.len() == length + 1).then(|| (attribute, &rest[..length]))
     }
 
+    /// Returns the attribute ID and the normalised value of each complete AVA in `key`.
+    pub(crate) fn avas(mut key: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+        std::iter::from_fn(move || {
+            let (attribute, rest) = take_varint(key).filter(|(attribute, _)| *attribute != 0)?;
+            let (length, rest) = take_varint(rest)?;
+            let value;
+            (value, key) = rest.split_at_checked(length)?;
+            Some((attribute, value))
+        })
+    }
+
     pub fn into_bytes(self) -> Vec<u8> {
         self.0
     }

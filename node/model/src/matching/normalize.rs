@@ -3,7 +3,7 @@
 //! Values and DNs are mutually recursive: a DN contains values, and a value can be a DN.
 
 use super::MatchingRule;
-use crate::dn::{Dn, NormDn, NormRdn, Rdn, leaf_tail, plain_rdns, put_varint};
+use crate::dn::{Ava, Dn, NormDn, NormRdn, Rdn, leaf_tail, plain_rdns, put_varint};
 use crate::error::{DnError, InvalidValue};
 use crate::oid::{is_descr, is_numeric_oid};
 use crate::prep::{self, Fold};
@@ -115,6 +115,14 @@ impl NormDn {
 }
 
 impl Rdn {
+    /// Returns an RDN that normalises to `key`. That fails if a normalised value is not a valid
+    /// value itself.
+    pub fn from_key(key: &[u8], schema: &Schema) -> Option<Rdn> {
+        let ava = |(id, value)| Some(Ava::new(schema.attribute_by_id(AttrId(u32::try_from(id).ok()?))?.name(), value));
+        let rdn = Rdn::new(NormRdn::avas(key).map(ava).collect::<Option<_>>()?).ok()?;
+        (rdn.normalize(schema).ok()?.as_bytes() == key).then_some(rdn)
+    }
+
     /// Normalises the RDN. See [`Dn::normalize`].
     pub fn normalize(&self, schema: &Schema) -> Result<NormRdn, DnError> {
         self.normalize_reusing(schema, None)

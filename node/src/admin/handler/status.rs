@@ -1,5 +1,6 @@
 //! `GetStatus`: combines this node's status with the reports of the other members.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bindery_ctl::tls::speaks_tls;
@@ -19,7 +20,7 @@ use crate::host::{disk, process};
 use crate::observe::activity;
 use crate::observe::activity::operations::OperationTotals;
 use crate::observe::readiness::{DISK_HANGS, LOW_ON_SPACE, read_obstacles};
-use crate::replica::{clock, last_backup, repair, seed};
+use crate::replica::{clock, data_dir, last_backup, repair, seed};
 use crate::tls::InUse;
 
 /// A node that does not answer within this time is shown as unreachable. A report takes three
@@ -43,7 +44,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     let parts = &shared.parts;
     let cluster = parts.cluster.status();
     let mut status = convert::own(&cluster);
-    if let Some(report) = repair::report(&parts.cluster, &parts.directory) {
+    if let Some(report) = repair::report(&parts.cluster, &parts.directory).or_else(|| deleted(&parts.config.data)) {
         (status.damaged, status.trouble) = (true, report);
     } else if parts.cluster.has_diverged() {
         status.trouble = DIVERGED.to_owned();
@@ -100,6 +101,16 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status.disk_size_bytes = space.map(|space| space.size_bytes);
     status.activity = with_activity.then(|| activity_of(&parts.activity));
     status
+}
+
+/// Reports state that the node still has open, but that would be gone after a restart.
+fn deleted(data: &Path) -> Option<String> {
+    let parts = [data_dir::store_file(data), data.join("raft/log")];
+    let path = parts.into_iter().find(|path| path.try_exists().is_ok_and(|exists| !exists))?;
+    Some(format!(
+        "{} has been deleted or moved: unless other nodes have the data, run \"bindery backup\" before this node stops",
+        path.display()
+    ))
 }
 
 fn certificate(InUse { purpose, validity, reload_error }: InUse) -> CertificateStatus {

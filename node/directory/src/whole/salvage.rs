@@ -1,0 +1,131 @@
+//! Reads the entries that a damaged store still has, and names those that it has lost.
+//!
+//! An entry holds its own RDN and its parent's id, so it needs no other tree. The `PARENT` and
+//! `DN` trees only serve to name the lost entries, which the DNs of their descendants need too.
+
+use crate::error::DirectoryError;
+use crate::state::view::ReadView;
+use crate::tree::dit::{self, DEPTH_MAX};
+use crate::tree::naming_context::suffix_rdn_key;
+use crate::tree::records::Records;
+use crate::tree::stored::{self, Loaded};
+use crate::tree::tables::{self, DN, FIRST_ENTRY_ID, ID2ENTRY, ROOT_ID};
+use bindery_model::dn::Rdn;
+use bindery_model::entry::{AttributeDescription, Entry};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What is left of one entry.
+#[derive(Debug)]
+pub enum Salvaged {
+    Entry {
+        dn: String,
+        entry: Entry,
+        /// The out-of-line attributes that are damaged, and therefore not in `entry`.
+        lacks: Vec<AttributeDescription>,
+    },
+    /// The entry is damaged, or the name of an ancestor is. The RDN of a damaged entry has its
+    /// normalised spelling.
+    Lost { dn: Option<String> },
+}
+
+/// The parent and the RDN of each damaged entry, if they can be read.
+type Damaged = BTreeMap<u64, Option<(u64, String)>>;
+
+/// Calls `visit` for each entry with an id below `next_id`, in the order of their creation.
+pub(crate) fn salvage<E: From<DirectoryError>>(
+    view: &ReadView,
+    next_id: u64,
+    mut visit: impl FnMut(Salvaged) -> Result<(), E>,
+) -> Result<(), E> {
+    let damaged = find_damaged(view, next_id)?;
+    for id in FIRST_ENTRY_ID..next_id {
+        let loaded = intact(load(view, id))?.flatten();
+        if loaded.is_none() && !damaged.contains_key(&id) {
+            continue;
+        }
+        visit(match (loaded, dn_of(view, &damaged, id)?) {
+            (Some(loaded), Some(dn)) => complete(view, id, dn, loaded)?,
+            (_, dn) => Salvaged::Lost { dn },
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns `None` instead of an error that a damaged page has caused.
+fn intact<T>(result: Result<T, DirectoryError>) -> Result<Option<T>, DirectoryError> {
+    match result {
+        Err(error) if error.is_damage() => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn load(view: &ReadView, id: u64) -> Result<Option<Loaded>, DirectoryError> {
+    let decode = |bytes: &[u8]| stored::parse(id, bytes).map(|stored| Loaded::decode(&stored));
+    view.store.record(ID2ENTRY, &tables::id_key(id), decode)?.transpose()
+}
+
+fn complete(view: &ReadView, id: u64, dn: String, mut loaded: Loaded) -> Result<Salvaged, DirectoryError> {
+    let mut lacks = Vec::new();
+    for (description, _) in loaded.large.clone() {
+        if intact(loaded.take_in(&view.store, id, |own| *own == description))?.is_none() {
+            lacks.push(description);
+        }
+    }
+    Ok(Salvaged::Entry { dn, entry: loaded.entry, lacks })
+}
+
+fn find_damaged(view: &ReadView, next_id: u64) -> Result<Damaged, DirectoryError> {
+    let (mut damaged, mut parents) = (Damaged::new(), BTreeSet::new());
+    for id in FIRST_ENTRY_ID..next_id {
+        if intact(dit::append_rdn(&view.store, id, &mut String::new()))?.is_some() {
+            continue;
+        }
+        let record = intact(dit::parent_record(&view.store, id))?;
+        // The id of a deleted entry may lie in the range of a damaged page.
+        if record != Some(None) {
+            damaged.insert(id, None);
+            parents.extend(record.flatten().map(|record| record.parent));
+        }
+    }
+    for parent in parents {
+        intact(name_children(view, parent, &mut damaged))?;
+    }
+    Ok(damaged)
+}
+
+fn name_children(view: &ReadView, parent: u64, damaged: &mut Damaged) -> Result<(), DirectoryError> {
+    let (prefix, mut cursor) = (tables::dn_prefix(parent), view.store.scan(DN));
+    let mut is_valid = cursor.seek(&prefix)?;
+    while is_valid && let Some(key) = cursor.key().strip_prefix(&prefix) {
+        if let Some(name) = tables::parse_u64(cursor.value()).and_then(|id| damaged.get_mut(&id)) {
+            *name = rdn_text(view, parent, key).map(|rdn| (parent, rdn));
+        }
+        is_valid = cursor.next()?;
+    }
+    Ok(())
+}
+
+fn rdn_text(view: &ReadView, parent: u64, key: &[u8]) -> Option<String> {
+    if parent != ROOT_ID {
+        return Rdn::from_key(key, view.schema()).map(|rdn| rdn.to_string());
+    }
+    let mut contexts = view.settings().naming_contexts().iter();
+    contexts.find(|context| suffix_rdn_key(&context.norm)[..] == *key).map(|context| context.dn.to_string())
+}
+
+fn dn_of(view: &ReadView, damaged: &Damaged, mut id: u64) -> Result<Option<String>, DirectoryError> {
+    let mut dn = String::new();
+    for _ in 0..=DEPTH_MAX {
+        let parent = match damaged.get(&id) {
+            _ if id == ROOT_ID => return Ok(Some(dn)),
+            None => dit::append_rdn(&view.store, id, &mut dn)?,
+            Some(name) => name.as_ref().map(|(parent, rdn)| {
+                dn.extend([if dn.is_empty() { "" } else { "," }, rdn]);
+                *parent
+            }),
+        };
+        let Some(parent) = parent else { break };
+        id = parent;
+    }
+    Ok(None)
+}

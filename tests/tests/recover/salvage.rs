@@ -1,0 +1,174 @@
+//! The only copy of the data is damaged or deleted.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Output;
+
+use bindery_tests::client::Client;
+use bindery_tests::count::scaled;
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::support::{dn, eventually, fails, file, found, has, loaded, patience, people, succeeds, text};
+use bindery_wire::request::ChangeOperation::Replace;
+
+use crate::{IN_LOG, IN_STORE, run, small, survivor};
+
+const PEOPLE: usize = 600;
+const PAGE_BYTES: usize = 4096;
+
+/// Returns the command's output and the exported records.
+fn salvage(node: &Node) -> (Output, BTreeSet<String>) {
+    let out = node.directory.join("salvaged.ldif");
+    let _ = fs::remove_file(&out);
+    let output = run(node, &["salvage", "-o", out.to_str().unwrap()]);
+    (output, records(&fs::read_to_string(out).unwrap_or_default()))
+}
+
+/// Sorts the lines of each record, because values that are stored apart come last in an export.
+fn records(ldif: &str) -> BTreeSet<String> {
+    let sorted = |record: &str| {
+        let mut lines: Vec<_> = record.lines().collect();
+        lines[1..].sort_unstable();
+        lines.join("\n")
+    };
+    ldif.replace("\n ", "").split("\n\n").filter(|record| !record.trim().is_empty()).map(sorted).collect()
+}
+
+fn name(record: &str) -> &str {
+    record.lines().next().unwrap().strip_prefix("dn: ").unwrap()
+}
+
+fn named<'a>(report: &'a str, label: &str) -> Vec<&'a str> {
+    report.lines().filter_map(|line| line.strip_prefix(label)).filter(|rest| rest.contains('=')).collect()
+}
+
+/// Flips a bit in each occurrence of `text` in the store.
+fn damage(node: &Node, text: &str) {
+    let path = node.data().join("store/store");
+    let mut bytes = fs::read(&path).unwrap();
+    let places: Vec<_> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(text.as_bytes())).collect();
+    assert!(!places.is_empty(), "{text} is not in the store");
+    places.into_iter().for_each(|at| bytes[at] ^= 1);
+    fs::write(path, bytes).unwrap();
+}
+
+/// Returns a stopped node, with a photo and a gap in its ids, and a dump of it.
+fn stopped() -> (ProcessCluster, BTreeSet<String>) {
+    let mut cluster = loaded(small(), &people(PEOPLE));
+    let node = &mut cluster.nodes[0];
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.modify(&dn("u300"), &[(Replace, "jpegPhoto", &[&"portrait".repeat(2000)])]).unwrap().ok();
+    client.modify(SUFFIX, &[(Replace, "description", &["The Top"])]).unwrap().ok();
+    client.delete(&dn("u1")).unwrap().ok();
+    let all = records(&node.admin_ok(&["dump"]));
+    node.stop();
+    (cluster, all)
+}
+
+#[test]
+fn an_intact_store_is_exported_with_the_writes_in_its_log() {
+    let cluster = survivor();
+    let before = fs::read(cluster.nodes[0].data().join("store/store")).unwrap();
+    let (output, exported) = salvage(&cluster.nodes[0]);
+    succeeds(&output, "0 incomplete, 0 lost");
+    assert_eq!(exported.len(), 1 + IN_STORE + IN_LOG);
+    assert!(before == fs::read(cluster.nodes[0].data().join("store/store")).unwrap());
+}
+
+#[test]
+fn whichever_page_is_damaged_each_entry_is_exported_or_reported() {
+    let (cluster, all) = stopped();
+    let (node, path) = (&cluster.nodes[0], cluster.nodes[0].data().join("store/store"));
+    let intact = fs::read(&path).unwrap();
+    let used = intact.chunks(PAGE_BYTES).enumerate().filter(|(_, page)| page.iter().any(|byte| *byte != 0));
+    let (mut harmless, mut harmful) = (0, 0);
+    for (page, _) in used.step_by(scaled(5, 1)) {
+        let mut bytes = intact.clone();
+        bytes[page * PAGE_BYTES + 40] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        let (output, exported) = salvage(node);
+        let report = text(&output);
+        assert_eq!(output.status.success(), exported == all, "page {page}: {report}");
+        if report.contains("no entry can be read") || report.contains("any writes after") {
+            continue;
+        }
+        let incomplete = named(&report, "incomplete: ").into_iter().map(|line| line.split(' ').next().unwrap());
+        let reported: BTreeSet<_> = incomplete.chain(named(&report, "lost: ")).collect();
+        let missing: BTreeSet<_> = all.difference(&exported).map(|record| name(record)).collect();
+        assert_eq!(reported, missing, "page {page}: {report}");
+        *(if missing.is_empty() { &mut harmless } else { &mut harmful }) += 1;
+    }
+    assert!(harmless > 0 && harmful > 0, "{harmless} harmless and {harmful} harmful pages");
+}
+
+#[test]
+fn a_damaged_photo_or_parent_does_not_cost_the_entry() {
+    let (cluster, all) = stopped();
+    ["portrait", "The Top"].iter().for_each(|text| damage(&cluster.nodes[0], text));
+    let (output, exported) = salvage(&cluster.nodes[0]);
+    fails(&output, &format!("incomplete: {} lacks jpegPhoto", dn("u300")));
+    let report = text(&output);
+    let lost = named(&report, "lost: ");
+    assert!(lost.contains(&SUFFIX) && lost.len() < PEOPLE / 4, "{report}");
+    assert_eq!(exported.len() + lost.len(), all.len());
+}
+
+/// The steps are those in docs/recovery.md.
+#[test]
+fn a_node_that_cannot_start_loses_only_what_its_backup_and_its_intact_pages_both_lack() {
+    let ldif = people(PEOPLE).replace("sn: u500\n", "sn: u500\nroomNumber: Doomed\n");
+    let mut cluster = loaded(small(), &ldif);
+    let node = &mut cluster.nodes[0];
+    let backup = node.directory.join("backup").display().to_string();
+    node.admin_ok(&["backup", &backup]);
+    let note = |node: &Node, uid, text| {
+        Client::admin(node.ldap).unwrap().modify(&dn(uid), &[(Replace, "description", &[text])]).unwrap().ok();
+    };
+    note(node, "u0", "newer");
+    node.stop();
+    node.start();
+    cluster.wait_ready(patience());
+    let node = &mut cluster.nodes[0];
+    note(node, "u200", "newer");
+    note(node, "u500", "too late");
+    node.kill();
+    damage(node, "Doomed");
+    node.start();
+    eventually(node, |node| node.output().contains("see \"bindery salvage\""));
+    node.kill();
+    let (output, _) = salvage(node);
+    fails(&output, "any writes after log index");
+    has(&text(&output), &format!("lost: {}", dn("u500")));
+    node.wipe();
+    succeeds(&run(node, &["restore", &backup]), "");
+    node.start();
+    cluster.wait_ready(patience());
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["load", "--existing", "replace", node.directory.join("salvaged.ldif").to_str().unwrap()]);
+    assert_eq!((found(node, "(uid=*)"), found(node, "(description=newer)")), (Some(PEOPLE), Some(2)));
+}
+
+#[test]
+fn a_deleted_store_is_reported_while_it_can_still_be_saved() {
+    let mut cluster = loaded(small(), &people(IN_STORE));
+    let node = &mut cluster.nodes[0];
+    fs::remove_file(node.data().join("store/store")).unwrap();
+    let health = node.admin(&["healthcheck"]);
+    assert!(health.status.code() == Some(2) && text(&health).contains("has been deleted or moved"), "{health:?}");
+    let backup = file(node, "backup", "");
+    node.admin_ok(&["backup", &backup]);
+    node.kill();
+    fails(&node.admin(&["check"]), "store/store is missing");
+    fails(&salvage(node).0, "store/store is missing");
+    assert!(!node.data().join("store/store").exists());
+}
+
+#[test]
+fn a_store_that_is_cut_to_nothing_is_fetched_again() {
+    let mut cluster = loaded(ClusterOptions { nodes: 3, ..small() }, &people(IN_STORE));
+    cluster.equal_dumps();
+    cluster.nodes[2].stop();
+    fs::write(cluster.nodes[2].data().join("store/store"), "").unwrap();
+    cluster.nodes[2].start();
+    cluster.wait_ready(patience());
+    has(&cluster.equal_dumps(), "uid=u7,");
+}
