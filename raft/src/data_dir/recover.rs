@@ -54,7 +54,7 @@ pub enum Loss {
     End,
     /// The next entry is damaged, so it and its successors could not be applied.
     Damage {
-        /// The log had at least so many entries beyond the machine's state.
+        /// The log seems to have had at least so many entries beyond the machine's state.
         entries: u64,
         /// Why the log could not be opened. That names its first fault, which may be another one.
         cause: StartError,

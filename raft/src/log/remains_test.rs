@@ -42,7 +42,7 @@ impl Disk {
         let mut disk = Disk { files: FaultyFiles::new(1), segment_bytes, entries: Vec::new() };
         let mut log = LogStore::open(Path::new("/log"), IDENTITY, false, disk.options()).unwrap();
         let mut term = 1;
-        for step in [&[Step::Append(9)], steps, &[Step::Append(9)]].concat() {
+        for step in [&[Step::Append(9)], steps].concat() {
             match step {
                 Step::Append(size) => {
                     let new = entry(term, disk.entries.len() as u64, size);
@@ -102,7 +102,10 @@ proptest! {
         checkpoint: Index,
         faults in vec((any::<Index>(), 1..6_usize, prop_oneof![Just(0_u8), Just(0xff)]), 0..4),
         loses_metadata: bool,
+        loses_mark: bool,
     ) {
+        // Only the metadata reveals a truncation that no append has followed.
+        let loses_metadata = loses_metadata && matches!(steps.last(), Some(Step::Append(_)));
         let disk = Disk::written(segment_bytes, &steps);
         let (count, mut damaged) = (disk.entries.len(), Vec::new());
         let places: Vec<_> = (0..count).map(|index| disk.place(index)).collect();
@@ -115,20 +118,26 @@ proptest! {
         if loses_metadata {
             disk.files.remove(Path::new("/log/meta")).unwrap();
         }
+        if loses_mark {
+            disk.files.remove(Path::new("/log/mark")).unwrap();
+        }
         let checkpoint = checkpoint.index(count);
         let leader = |index: usize| disk.entries.get(index).map(|entry| entry.log_id.leader_id);
         let is_linked = !damaged.contains(&checkpoint) || leader(checkpoint) == leader(checkpoint + 1);
         let intact = (checkpoint + 1..count).take_while(|index| is_linked && !damaged.contains(index)).count();
         let (read, known) = disk.read(disk.entries[checkpoint].log_id);
         prop_assert_eq!(&read[..], &disk.entries[checkpoint + 1..][..intact]);
+        let last_intact = (0..count).rfind(|index| !damaged.contains(index)).filter(|last| *last > checkpoint);
+        let proven = if loses_mark { last_intact.unwrap_or(0) } else { count };
+        prop_assert!(known >= proven as u64, "{known} of {count}");
         // Leftovers behind a damaged end can make the log seem longer than it was.
-        prop_assert!(known == count as u64 || known > count as u64 && damaged.contains(&(count - 1)), "{known}");
+        prop_assert!(known <= count as u64 || damaged.contains(&(count - 1)), "{known} of {count}");
     }
 }
 
 #[test]
 fn an_unreadable_sector_costs_only_the_records_in_its_page() {
-    let disk = Disk::written(20_000, &vec![Step::Append(900); 14]);
+    let disk = Disk::written(20_000, &vec![Step::Append(900); 15]);
     let (path, bytes) = disk.place(2);
     disk.files.make_unreadable(&path, bytes.start);
     assert!(LogStore::salvage(Path::new("/log"), disk.options()).is_err());
@@ -137,8 +146,34 @@ fn an_unreadable_sector_costs_only_the_records_in_its_page() {
 }
 
 #[test]
+fn an_unreadable_end_counts_as_a_loss_without_the_mark() {
+    let disk = Disk::written(20_000, &vec![Step::Append(900); 15]);
+    let (path, bytes) = disk.place(15);
+    disk.files.remove(Path::new("/log/mark")).unwrap();
+    disk.files.make_unreadable(&path, bytes.start);
+    let (read, known) = disk.read(disk.entries[1].log_id);
+    assert!(read.len() < 14 && known > 2 + read.len() as u64, "{} entries, and {known} known", read.len());
+}
+
+#[test]
+fn an_emptied_segment_is_never_taken_for_an_interrupted_truncation() {
+    let appends = vec![Step::Append(1500); 3];
+    // From index 2, each entry begins a segment.
+    let truncated = [&appends[..], &[Step::Truncate(2)], &appends].concat();
+    for (steps, emptied) in [(appends, 0), (truncated, 2)] {
+        let disk = Disk::written(2000, &steps);
+        let names = disk.files.names();
+        disk.overwrite(&(disk.place(emptied).0, 0..2000), 0);
+        assert!(LogStore::salvage(Path::new("/log"), disk.options()).is_err());
+        assert_eq!(disk.files.names(), names);
+        let (checkpoint, last) = (&disk.entries[disk.entries.len() - 2], &disk.entries[disk.entries.len() - 1..]);
+        assert_eq!(disk.read(checkpoint.log_id).0, last);
+    }
+}
+
+#[test]
 fn nothing_follows_a_fetched_state_that_contradicts_the_log() {
     let disk = Disk::written(2000, &[Step::Append(9), Step::Truncate(0), Step::Truncate(0), Step::Append(9)]);
-    assert_eq!(disk.read(make_log_id(1, 1, 1)).0.len(), 2);
+    assert_eq!(disk.read(make_log_id(1, 1, 1)).0.len(), 1);
     assert_eq!(disk.read(make_log_id(2, 1, 1)).0, []);
 }

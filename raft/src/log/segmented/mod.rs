@@ -20,6 +20,7 @@ use self::meta::Truncation;
 pub(super) use self::meta::{Meta, MetaFile, MetaStore};
 use self::record::{Header, record_bytes};
 pub(crate) use self::remains::Remains;
+use self::scan::Scan;
 use self::segment::{Segment, Tail, ZEROED_BYTES, list_segments, segment_path};
 use super::backend::{Backend, LogError, LogMeta, Opened, OrderCheck, Record, SyncScope, boundary};
 use crate::files::LogFiles;
@@ -149,7 +150,7 @@ fn verify(
         if let Some(&next) = starts.get(n + 1)
             && start + segment.count != next
         {
-            if start + segment.count == truncation.index {
+            if start + segment.count == truncation.index && are_cut(files, path, &starts[n + 1..], truncation)? {
                 // A crash interrupted a truncation before it removed the later files.
                 for &start in starts[n + 1..].iter().rev() {
                     files.remove(&segment_path(path, start)).map_err(fail)?;
@@ -185,6 +186,20 @@ fn verify(
     }
     files.sync_directory(path).map_err(fail)?;
     Ok((segments, generation, last.max(purged)))
+}
+
+/// Returns whether `truncation` has removed the entries of the segments `starts`. Damage can end an
+/// earlier segment at the very index of a truncation that was completed long ago.
+fn are_cut(files: &dyn LogFiles, path: &Path, starts: &[u64], truncation: Truncation) -> Result<bool, LogError> {
+    for path in starts.iter().map(|start| segment_path(path, *start)) {
+        let first = files.open(&path, false).and_then(|file| Scan::new(file)?.next_record(0));
+        let first = first.map_err(|e| LogError::io(&path, e))?;
+        if first.is_some_and(|(_, header, _)| !truncation.cuts(header.index, header.generation)) {
+            return Ok(false);
+        }
+    }
+    // Generation 0 means that the log has never been truncated.
+    Ok(truncation.generation > 0)
 }
 
 impl Backend for SegmentedLog {

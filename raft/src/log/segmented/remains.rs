@@ -53,7 +53,7 @@ impl Remains {
     }
 
     /// Passes the entries after `applied` to `take`, up to the first one that is damaged, in
-    /// batches of about `batch_bytes`. Returns the index below which the log had durable entries.
+    /// batches of about `batch_bytes`. Returns the index below which the log may have had entries.
     pub fn read(
         &self,
         applied: Option<LogId>,
@@ -75,7 +75,7 @@ impl Remains {
                 if header.generation < generation || !self.is_current(&header, start..limit) {
                     continue;
                 }
-                (generation, known) = (header.generation, known.max(header.synced).max(start));
+                (generation, known) = (header.generation, known.max(header.synced));
                 let Some(entry) = decode_entry(data).ok().filter(|entry| entry.log_id.index == header.index) else {
                     continue;
                 };
@@ -88,6 +88,14 @@ impl Remains {
                     bytes = 0;
                 }
                 end = from;
+            }
+            // A segment is created only after its predecessor has been synced.
+            if !self.truncation.cuts(start, generation) {
+                known = known.max(start);
+            }
+            // Nothing else may show that the last records were there.
+            if limit == u64::MAX && scan.unreadable_end > end {
+                known = known.max(chain.last.next_index() + 1);
             }
         }
         if !batch.is_empty() {

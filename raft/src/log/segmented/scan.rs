@@ -23,12 +23,14 @@ pub(super) struct Scan {
     buffer: Vec<u8>,
     at: u64,
     is_forgiving: bool,
+    /// The end of the last page that a forgiving scan could not read, or 0.
+    pub unreadable_end: u64,
 }
 
 impl Scan {
     pub fn new(file: Arc<dyn LogFile>) -> io::Result<Scan> {
         let length = file.length()?;
-        Ok(Scan { file, length, buffer: Vec::new(), at: 0, is_forgiving: false })
+        Ok(Scan { file, length, buffer: Vec::new(), at: 0, is_forgiving: false, unreadable_end: 0 })
     }
 
     /// Returns a scan that takes unreadable pages for zeros.
@@ -45,7 +47,10 @@ impl Scan {
         while !rest.is_empty() {
             let (page, others) = rest.split_at_mut(rest.len().min((PAGE_BYTES - offset % PAGE_BYTES) as usize));
             match self.file.read_at(page, offset) {
-                Err(error) if is_unreadable(&error) => page.fill(0),
+                Err(error) if is_unreadable(&error) => {
+                    page.fill(0);
+                    self.unreadable_end = self.unreadable_end.max(offset + page.len() as u64);
+                }
                 read => read?,
             }
             (rest, offset) = (others, offset + page.len() as u64);
