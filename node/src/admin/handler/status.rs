@@ -44,7 +44,9 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     let parts = &shared.parts;
     let cluster = parts.cluster.status();
     let mut status = convert::own(&cluster);
-    if let Some(report) = repair::report(&parts.cluster, &parts.directory).or_else(|| deleted(&parts.config.data)) {
+    // A node that waits to join has no log yet, and nothing to lose.
+    let deleted = || cluster.last_log.and_then(|_| deleted(&parts.config.data));
+    if let Some(report) = repair::report(&parts.cluster, &parts.directory).or_else(deleted) {
         (status.damaged, status.trouble) = (true, report);
     } else if parts.cluster.has_diverged() {
         status.trouble = DIVERGED.to_owned();

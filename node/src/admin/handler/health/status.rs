@@ -95,7 +95,8 @@ fn follower_elsewhere(status: &StatusReply) -> Option<&NodeStatus> {
 /// Returns the names of the members and outsiders that act as the leader. A deposed one keeps its
 /// role while its disk hangs, but it hears no quorum and so takes no writes.
 pub fn leaders(status: &StatusReply) -> Vec<&str> {
-    let is_deposed = |node: &NodeStatus| node.leader.is_empty() && node.term < status.term;
+    // The first release never says which leader it hears.
+    let is_deposed = |node: &NodeStatus| node.feature_level > 1 && node.leader.is_empty() && node.term < status.term;
     names(status, |node| node.role() == Role::Leader && !is_deposed(node))
 }
 
@@ -420,15 +421,17 @@ mod tests {
 
     #[test]
     fn a_deposed_leader_is_a_split_only_if_it_can_still_write() {
-        let with_old_leader = |hears: &str| {
+        let with_old_leader = |hears: &str, feature_level| {
             found(|status| {
+                status.nodes[1].feature_level = feature_level;
                 (status.term, status.nodes[0].term, status.nodes[1].term) = (2, 2, 1);
                 (status.nodes[0].leader, status.nodes[1].leader) = ("a".into(), hears.into());
                 status.nodes[..2].iter_mut().for_each(|node| node.set_role(Role::Leader));
             })
         };
-        assert_eq!(with_old_leader(""), []);
-        assert_eq!(with_old_leader("b"), one("split", "", HealthLevel::Critical));
+        assert_eq!(with_old_leader("", 8), []);
+        assert_eq!(with_old_leader("", 1), one("split", "", HealthLevel::Critical));
+        assert_eq!(with_old_leader("b", 8), one("split", "", HealthLevel::Critical));
     }
 
     #[test]
