@@ -1,6 +1,7 @@
 //! `bindery dump --from BACKUP` exports entries from a backup without a running node.
 
 use std::io::{BufWriter, Write};
+use std::path::Path;
 use std::sync::Arc;
 
 use bindery_ctl::dump::{DumpArgs, Sink};
@@ -61,13 +62,8 @@ pub fn main(args: &DumpArgs) -> u8 {
     }
 }
 
-/// Returns the number of entries, or `None` if nobody reads them any more.
-fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
-    let backup = args.from.as_deref().ok_or("no backup file was given")?;
-    let filter = match args.filter.as_str() {
-        "" => None,
-        text => Some(Filter::parse(text).map_err(|error| format!("{text}: {error}"))?),
-    };
+/// Unpacks a backup in `TMPDIR`. The directory lasts as long as its folder.
+pub(super) fn open(backup: &Path) -> Result<(Scratch, Directory), AnyError> {
     let temporary = std::env::temp_dir();
     let scratch = Scratch::new(&temporary)?;
     let store = StoreOptions { arena_bytes: ARENA_BYTES, ..StoreOptions::default() };
@@ -78,6 +74,17 @@ fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
     unpacked.finish(|_| Applied::default()).map_err(|error| failed(error.into()))?;
     let options = DirectoryOptions { store, ..DirectoryOptions::default() };
     let directory = Directory::open(Arc::new(OsFiles), &scratch.path(), options)?;
+    Ok((scratch, directory))
+}
+
+/// Returns the number of entries, or `None` if nobody reads them any more.
+fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
+    let backup = args.from.as_deref().ok_or("no backup file was given")?;
+    let filter = match args.filter.as_str() {
+        "" => None,
+        text => Some(Filter::parse(text).map_err(|error| format!("{text}: {error}"))?),
+    };
+    let (_scratch, directory) = open(backup)?;
     let view = directory.view();
     let walk = Walk::new(view.clone(), &args.base)?;
     output::warn(filter.as_ref().and_then(|filter| undefined::in_search(filter, view.schema())).as_slice());

@@ -50,34 +50,44 @@ impl Fetch for NoPeers {
     }
 }
 
-/// Copies the files of the store `from` into the folder `to`. An unreadable block becomes zeros,
-/// which fail their checksum like any other damage.
-pub fn copy_store(from: &Path, to: &Path) -> io::Result<()> {
+/// Copies the folder `from` to the new folder `to`. An unreadable block becomes zeros, which fail
+/// their checksum like any other damage. Returns the number of such blocks.
+pub fn copy_folder(from: &Path, to: &Path) -> io::Result<u64> {
+    std::fs::create_dir(to)?;
+    let mut unreadable = 0;
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
-        if entry.path().is_file() {
-            let (source, target) = (File::open(entry.path())?, File::create(to.join(entry.file_name()))?);
-            copy(|buffer, offset| source.read_exact_at(buffer, offset), source.metadata()?.len(), &target)?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        if from.is_dir() {
+            unreadable += copy_folder(&from, &to)?;
+        } else if from.is_file() {
+            let (source, target) = (File::open(from)?, File::create(to)?);
+            unreadable +=
+                copy(|buffer, offset| source.read_exact_at(buffer, offset), source.metadata()?.len(), &target)?;
         }
     }
-    Ok(())
+    Ok(unreadable)
 }
 
-fn copy(read_at: impl Fn(&mut [u8], u64) -> io::Result<()>, length: u64, target: &File) -> io::Result<()> {
+fn copy(read_at: impl Fn(&mut [u8], u64) -> io::Result<()>, length: u64, target: &File) -> io::Result<u64> {
+    let mut unreadable = 0;
     let mut buffer = vec![0; COPY_BYTES];
     for start in (0..length).step_by(COPY_BYTES) {
         let part = &mut buffer[..(length - start).min(COPY_BYTES as u64) as usize];
         if read_at(part, start).is_err() {
             for (block, offset) in part.chunks_mut(BLOCK_BYTES).zip((start..).step_by(BLOCK_BYTES)) {
                 match read_at(block, offset) {
-                    Err(error) if is_unreadable(&error) => block.fill(0),
+                    Err(error) if is_unreadable(&error) => {
+                        block.fill(0);
+                        unreadable += 1;
+                    }
                     read => read?,
                 }
             }
         }
         target.write_all_at(part, start)?;
     }
-    Ok(())
+    Ok(unreadable)
 }
 
 #[cfg(test)]
@@ -95,7 +105,7 @@ mod tests {
                 if is_bad { Err(io::Error::from(errno)) } else { Ok(()) }
             }
         };
-        copy(disk(rustix::io::Errno::IO), length as u64, target.as_file()).unwrap();
+        assert_eq!(copy(disk(rustix::io::Errno::IO), length as u64, target.as_file()).unwrap(), 1);
         let mut expected = vec![7; length];
         expected[COPY_BYTES + BLOCK_BYTES..][..BLOCK_BYTES].fill(0);
         assert!(std::fs::read(target.path()).unwrap() == expected);

@@ -156,7 +156,7 @@ fn build(config: &Config, making: &Path, accepts_loss: bool) -> Result<(), AnyEr
     // Applying a bulk load replaces the store for good, although the entry may be uncommitted.
     if directory.has_staged_load()? {
         drop(directory);
-        std::fs::create_dir(&copy).and_then(|()| offline::copy_store(&folder, &copy)).map_err(failed)?;
+        offline::copy_folder(&folder, &copy).map_err(failed)?;
         directory = open(&copy, config)?;
     }
     replay(&directory, config, accepts_loss)?;

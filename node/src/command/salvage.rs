@@ -1,49 +1,55 @@
 //! `bindery salvage` exports the entries that are left in a stopped node's damaged store.
 
-use std::io::{BufWriter, Write};
-use std::path::PathBuf;
+use std::io::{BufWriter, ErrorKind, Write};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bindery_ctl::dump::{Sink, ldif_path};
 use bindery_ctl::output::{self, counted, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::{Directory, Salvaged};
-use bindery_model::entry::AttributeDescription;
 use bindery_model::ldif::Writer;
-use bindery_model::schema::Schema;
 use bindery_raft::Loss;
 use bindery_store::OsFiles;
 use clap::Args;
 
-use super::offline;
 use super::scratch::Scratch;
 use super::serve::ServeArgs;
 use super::support::print_error;
+use super::{dump_backup, offline};
 use crate::config::Config;
 use crate::error::AnyError;
-use crate::host::lock;
+use crate::host::lock::{self, LockError};
 use crate::replica::data_dir;
 use crate::replica::options::directory_options;
 
 /// Export the intact entries of a stopped node's damaged store as LDIF
 ///
-/// This is the last resort if no other node has the data. It works on a copy of the store in
-/// TMPDIR, applies as much of the log as it can, and lists the entries that are lost. Pass the
-/// same settings as for "bindery serve".
+/// This is the last resort if no other node has the data. It works on a copy of the data directory
+/// in TMPDIR, applies as much of the log as it can, and lists the entries that are damaged. Pass
+/// the same settings as for "bindery serve".
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  bindery salvage --config /etc/bindery/bindery.toml -o salvaged.ldif\n\n\
-    Exit status: 0 everything was exported, 1 something is missing or the command failed, 2 wrong usage")]
+#[command(
+    after_help = "Example:\n  bindery salvage --config /etc/bindery/bindery.toml --backup directory.bindery -o salvaged.ldif\n\n\
+    Exit status: 0 everything was intact, 1 something is old or missing, or the command failed, 2 wrong usage"
+)]
 pub struct SalvageArgs {
     /// Output file, which appears only once it is complete
     #[arg(short = 'o', long = "out", value_name = "FILE", value_parser = ldif_path())]
     out: PathBuf,
+    /// Take damaged entries and attributes from this backup of the same directory
+    #[arg(long, value_name = "FILE")]
+    backup: Option<PathBuf>,
     #[command(flatten)]
     node: ServeArgs,
 }
 
+/// Numbers of entries.
 #[derive(Default)]
 struct Counts {
     written: u64,
+    /// Written with something from the backup.
+    old: u64,
     incomplete: u64,
     lost: u64,
     /// The lost entries whose DN is lost too.
@@ -62,76 +68,92 @@ pub fn main(args: &SalvageArgs) -> u8 {
     }
 }
 
-/// Returns whether nothing is missing.
+/// Returns whether nothing is old or missing.
 fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
-    let store = config.data.join("store");
     data_dir::require_store(&config.data)?;
-    let _lock = lock::data_directory(&config.data)?;
+    let _lock = match lock::data_directory(&config.data) {
+        // The kernel may remount a failing disk read-only, and then no node can be running.
+        Err(LockError::Io { source, .. }) if source.kind() == ErrorKind::ReadOnlyFilesystem => None,
+        lock => Some(lock?),
+    };
+    if let (Ok(out), Some(backup)) = (args.out.canonicalize(), &args.backup)
+        && backup.canonicalize().is_ok_and(|backup| backup == out)
+    {
+        return Err("the export would replace the backup; name another file with -o".into());
+    }
     let mut sink = Sink::open(Some(&args.out))?;
-    let temporary = std::env::temp_dir();
-    let scratch = Scratch::new(&temporary)?;
-    offline::copy_store(&store, &scratch.path())
-        .map_err(|error| format!("cannot copy {} to {} (TMPDIR): {error}", store.display(), temporary.display()))?;
-    let directory = Directory::open(Arc::new(OsFiles), &scratch.path(), directory_options(config))
-        .map_err(|error| format!("{}: {error}; no entry can be read, so restore a backup", store.display()))?;
-    let gap = match offline::replay(&directory, config, "the export goes on") {
-        Ok(Loss::Nothing) => None,
+    let backup = args.backup.as_deref().map(dump_backup::open).transpose()?;
+    let scratch = Scratch::new(&std::env::temp_dir())?;
+    let (directory, gap) = replay_copy(config, &scratch.path())?;
+    if let Some(why) = &gap {
+        let index = grouped(directory.view().applied_index());
+        output::note(&format!("warning: any writes after log index {index} are missing: {why}"));
+    }
+    let (mut writer, mut counts) = (Writer::new(BufWriter::new(&mut sink)), Counts::default());
+    let backup = backup.as_ref().map(|(_, directory)| directory.view());
+    directory.salvage(backup.as_ref(), |found| export(&found, &mut writer, &mut counts))?;
+    writer.get_mut().flush()?;
+    drop(writer);
+    sink.finish()?;
+    if counts.nameless > 0 {
+        output::note(&format!("lost: up to {} whose DN cannot be read", counted(counts.nameless, "entry", "entries")));
+    }
+    let Counts { written, old, incomplete, lost, .. } = counts;
+    output::note(&format!(
+        "{} written to {}; {} from the backup, {} incomplete, {} lost",
+        counted(written, "entry", "entries"),
+        args.out.display(),
+        grouped(old),
+        grouped(incomplete),
+        grouped(lost)
+    ));
+    Ok(gap.is_none() && old + incomplete + lost == 0)
+}
+
+/// Copies the node's data to the folder `to`, because opening a store or a log writes to it.
+/// Applies the log there, and returns why it ended early, if it did.
+fn replay_copy(config: &Config, to: &Path) -> Result<(Directory, Option<String>), AnyError> {
+    let copy = |part: &str| {
+        let from = config.data.join(part);
+        let copied = offline::copy_folder(&from, &to.join(part));
+        copied.map_err(|error| format!("cannot copy {} to {} (TMPDIR): {error}", from.display(), to.display()))
+    };
+    copy("store")?;
+    let unreadable_blocks = if config.data.join("raft").is_dir() { copy("raft")? } else { 0 };
+    let directory = Directory::open(Arc::new(OsFiles), &to.join("store"), directory_options(config));
+    let directory = directory.map_err(|error| format!("{error}; no entry can be read: move \"store\" aside and start the node, because the log may rebuild it; if not, restore a backup"))?;
+    let gap = match offline::replay(&directory, &Config { data: to.to_owned(), ..config.clone() }, "the export goes on")
+    {
+        Ok(Loss::Nothing) if unreadable_blocks == 0 => None,
+        Ok(Loss::Nothing) => Some("the log has unreadable sectors, which may have held its end".to_owned()),
         Ok(Loss::End) => Some("the log has lost its end".to_owned()),
         Ok(Loss::Damage { cause, .. }) => Some(cause.to_string()),
         Err(error) => Some(error.to_string()),
     };
-    let view = directory.view();
-    if let Some(why) = &gap {
-        output::note(&format!(
-            "warning: any writes after log index {} are missing: {why}",
-            grouped(view.applied_index())
-        ));
-    }
-    let (mut writer, mut counts) = (Writer::new(BufWriter::new(&mut sink)), Counts::default());
-    directory.salvage(|found| export(found, view.schema(), &mut writer, &mut counts))?;
-    writer.get_mut().flush()?;
-    drop(writer);
-    sink.finish()?;
-    let entries = |count| counted(count, "entry", "entries");
-    if counts.nameless > 0 {
-        output::note(&format!("lost: up to {} whose DN cannot be read", entries(counts.nameless)));
-    }
-    let Counts { written, incomplete, lost, .. } = counts;
-    let (file, all) = (args.out.display(), entries(written));
-    output::note(&format!("{all} written to {file}; {} incomplete, {} lost", grouped(incomplete), grouped(lost)));
-    Ok(gap.is_none() && incomplete + lost == 0)
+    // The user knows the files by their real place.
+    Ok((directory, gap.map(|why| why.replace(&*to.to_string_lossy(), &config.data.to_string_lossy()))))
 }
 
-fn export(
-    found: Salvaged,
-    schema: &Schema,
-    writer: &mut Writer<impl Write>,
-    counts: &mut Counts,
-) -> Result<(), AnyError> {
-    let name = |description: &AttributeDescription| {
-        description.to_text(schema).ok_or_else(|| format!("attribute number {} is not in the schema", description.id.0))
+fn export(found: &Salvaged, writer: &mut Writer<impl Write>, counts: &mut Counts) -> Result<(), AnyError> {
+    let Some(dn) = &found.dn else {
+        counts.lost += 1;
+        counts.nameless += 1;
+        return Ok(());
     };
-    match found {
-        Salvaged::Lost { dn } => {
-            counts.lost += 1;
-            match dn {
-                Some(dn) => output::note(&format!("lost: {}", output::escaped(&dn))),
-                None => counts.nameless += 1,
-            }
-        }
-        Salvaged::Entry { dn, entry, lacks } => {
-            counts.written += 1;
-            counts.incomplete += u64::from(!lacks.is_empty());
-            for description in &lacks {
-                output::note(&format!("incomplete: {} lacks {}", output::escaped(&dn), name(description)?));
-            }
-            writer.dn(&dn)?;
-            for attribute in &entry.attributes {
-                let name = name(&attribute.description)?;
-                attribute.values.iter().try_for_each(|value| writer.attribute(&name, value))?;
-            }
-            writer.end_record()?;
-        }
+    let report = |label: &str, rest: &str| output::note(&format!("{label}: {}{rest}", output::escaped(dn)));
+    if found.attributes.is_empty() {
+        counts.lost += 1;
+        report("lost", "");
+        return Ok(());
     }
-    Ok(())
+    counts.written += 1;
+    counts.old += u64::from(found.is_old || !found.old.is_empty());
+    counts.incomplete += u64::from(!found.lacks.is_empty());
+    if found.is_old {
+        report("from the backup", "");
+    }
+    found.old.iter().for_each(|name| report("from the backup", &format!(" (only {name})")));
+    found.lacks.iter().for_each(|name| report("incomplete", &format!(" lacks {name}")));
+    let values = found.attributes.iter().flat_map(|(name, values)| values.iter().map(move |value| (&**name, &**value)));
+    Ok(writer.entry(dn, values)?)
 }

@@ -34,7 +34,10 @@ pub fn store_file(data: &Path) -> PathBuf {
 pub fn require_store(data: &Path) -> Result<(), String> {
     match store_file(data).is_file() {
         true => Ok(()),
-        false => Err(format!("{} is missing; pass the node's data directory with --data", store_file(data).display())),
+        false => Err(format!(
+            "{} is missing; if that is the right data directory, see docs/recovery.md",
+            store_file(data).display()
+        )),
     }
 }
 

@@ -153,7 +153,7 @@ fn the_only_node_outlives_a_lost_log() {
 }
 
 #[test]
-fn the_last_of_two_nodes_outlives_a_damaged_log() {
+fn the_last_of_two_nodes_outlives_a_lost_log() {
     let mut cluster = loaded(ClusterOptions { nodes: 2, ..small() }, &people(IN_STORE));
     cluster.equal_dumps();
     cluster.nodes[0].stop();

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Output;
+use std::process::{Command, Output};
 
 use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
-use bindery_tests::support::{dn, eventually, fails, file, found, has, loaded, patience, people, succeeds, text};
+use bindery_tests::support::{copy, dn, eventually, fails, file, has, loaded, patience, people, succeeds, text};
 use bindery_wire::request::ChangeOperation::Replace;
 
 use crate::{IN_LOG, IN_STORE, run, small, survivor};
@@ -16,10 +16,10 @@ const PEOPLE: usize = 600;
 const PAGE_BYTES: usize = 4096;
 
 /// Returns the command's output and the exported records.
-fn salvage(node: &Node) -> (Output, BTreeSet<String>) {
+fn salvage(node: &Node, more: &[&str]) -> (Output, BTreeSet<String>) {
     let out = node.directory.join("salvaged.ldif");
     let _ = fs::remove_file(&out);
-    let output = run(node, &["salvage", "-o", out.to_str().unwrap()]);
+    let output = run(node, &[&["salvage", "-o", out.to_str().unwrap()], more].concat());
     (output, records(&fs::read_to_string(out).unwrap_or_default()))
 }
 
@@ -67,11 +67,13 @@ fn stopped() -> (ProcessCluster, BTreeSet<String>) {
 #[test]
 fn an_intact_store_is_exported_with_the_writes_in_its_log() {
     let cluster = survivor();
-    let before = fs::read(cluster.nodes[0].data().join("store/store")).unwrap();
-    let (output, exported) = salvage(&cluster.nodes[0]);
+    let before = cluster.path().join("before");
+    copy(&cluster.nodes[0].data(), &before);
+    let (output, exported) = salvage(&cluster.nodes[0], &[]);
     succeeds(&output, "0 incomplete, 0 lost");
     assert_eq!(exported.len(), 1 + IN_STORE + IN_LOG);
-    assert!(before == fs::read(cluster.nodes[0].data().join("store/store")).unwrap());
+    let mut diff = Command::new("diff");
+    succeeds(&diff.args(["-r", "-x", "admin.sock"]).arg(before).arg(cluster.nodes[0].data()).output().unwrap(), "");
 }
 
 #[test]
@@ -85,7 +87,7 @@ fn whichever_page_is_damaged_each_entry_is_exported_or_reported() {
         let mut bytes = intact.clone();
         bytes[page * PAGE_BYTES + 40] ^= 1;
         fs::write(&path, bytes).unwrap();
-        let (output, exported) = salvage(node);
+        let (output, exported) = salvage(node, &[]);
         let report = text(&output);
         assert_eq!(output.status.success(), exported == all, "page {page}: {report}");
         if report.contains("no entry can be read") || report.contains("any writes after") {
@@ -104,7 +106,7 @@ fn whichever_page_is_damaged_each_entry_is_exported_or_reported() {
 fn a_damaged_photo_or_parent_does_not_cost_the_entry() {
     let (cluster, all) = stopped();
     ["portrait", "The Top"].iter().for_each(|text| damage(&cluster.nodes[0], text));
-    let (output, exported) = salvage(&cluster.nodes[0]);
+    let (output, exported) = salvage(&cluster.nodes[0], &[]);
     fails(&output, &format!("incomplete: {} lacks jpegPhoto", dn("u300")));
     let report = text(&output);
     let lost = named(&report, "lost: ");
@@ -118,33 +120,59 @@ fn a_node_that_cannot_start_loses_only_what_its_backup_and_its_intact_pages_both
     let ldif = people(PEOPLE).replace("sn: u500\n", "sn: u500\nroomNumber: Doomed\n");
     let mut cluster = loaded(small(), &ldif);
     let node = &mut cluster.nodes[0];
+    let mut client = Client::admin(node.ldap).unwrap();
     let backup = node.directory.join("backup").display().to_string();
     node.admin_ok(&["backup", &backup]);
     let note = |node: &Node, uid, text| {
         Client::admin(node.ldap).unwrap().modify(&dn(uid), &[(Replace, "description", &[text])]).unwrap().ok();
     };
     note(node, "u0", "newer");
+    client.delete(&dn("u1")).unwrap().ok();
+    client.modify_dn(&dn("u2"), "uid=renamed", true, None).unwrap().ok();
+    node.admin_ok(&["account", "lock", &dn("u3")]);
     node.stop();
     node.start();
     cluster.wait_ready(patience());
     let node = &mut cluster.nodes[0];
     note(node, "u200", "newer");
+    let expected = records(&node.admin_ok(&["dump"]));
     note(node, "u500", "too late");
     node.kill();
     damage(node, "Doomed");
     node.start();
     eventually(node, |node| node.output().contains("see \"bindery salvage\""));
     node.kill();
-    let (output, _) = salvage(node);
+    let (output, exported) = salvage(node, &["--backup", &backup]);
     fails(&output, "any writes after log index");
-    has(&text(&output), &format!("lost: {}", dn("u500")));
+    has(&text(&output), &format!("from the backup: {}\n", dn("u500")));
+    assert!(exported == expected, "{:?}", exported.symmetric_difference(&expected).next());
     node.wipe();
     succeeds(&run(node, &["restore", &backup]), "");
     node.start();
     cluster.wait_ready(patience());
     let node = &cluster.nodes[0];
-    node.admin_ok(&["load", "--existing", "replace", node.directory.join("salvaged.ldif").to_str().unwrap()]);
-    assert_eq!((found(node, "(uid=*)"), found(node, "(description=newer)")), (Some(PEOPLE), Some(2)));
+    node.admin_ok(&["load", "--mirror", node.directory.join("salvaged.ldif").to_str().unwrap()]);
+    let restored = records(&node.admin_ok(&["dump"]));
+    assert!(restored == expected, "{:?}", restored.symmetric_difference(&expected).collect::<Vec<_>>());
+}
+
+#[test]
+fn the_backup_supplies_a_damaged_photo_but_not_an_earlier_holder_of_a_name() {
+    let (mut cluster, _) = stopped();
+    cluster.nodes[0].start();
+    cluster.wait_ready(patience());
+    let node = &mut cluster.nodes[0];
+    let backup = node.directory.join("backup").display().to_string();
+    node.admin_ok(&["backup", &backup]);
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.delete(&dn("u7")).unwrap().ok();
+    client.add(&dn("u7"), &[("objectClass", &["account"]), ("description", &["Successor"])]).unwrap().ok();
+    node.stop();
+    ["portrait", "Successor"].iter().for_each(|text| damage(node, text));
+    let (output, exported) = salvage(node, &["--backup", &backup]);
+    fails(&output, &format!("from the backup: {} (only jpegPhoto)", dn("u300")));
+    assert_eq!(named(&text(&output), "lost: "), [dn("u7")]);
+    assert!(exported.iter().any(|record| name(record) == dn("u300") && record.contains("jpegPhoto: portrait")));
 }
 
 #[test]
@@ -158,8 +186,17 @@ fn a_deleted_store_is_reported_while_it_can_still_be_saved() {
     node.admin_ok(&["backup", &backup]);
     node.kill();
     fails(&node.admin(&["check"]), "store/store is missing");
-    fails(&salvage(node).0, "store/store is missing");
+    fails(&salvage(node, &[]).0, "store/store is missing");
     assert!(!node.data().join("store/store").exists());
+}
+
+#[test]
+fn a_node_that_waits_to_join_has_not_lost_its_log() {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 3, ..small() });
+    let node = &mut cluster.nodes[0];
+    node.start();
+    eventually(node, |node| text(&node.admin(&["status"])).contains("waiting for"));
+    assert!(!text(&node.admin(&["healthcheck"])).contains("deleted"));
 }
 
 #[test]

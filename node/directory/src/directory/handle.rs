@@ -187,14 +187,18 @@ impl Directory {
         consistency::check(&store, &view, progress)
     }
 
-    /// Calls `visit` with what is left of each entry in a damaged store. Children may precede
-    /// their parents.
+    /// Calls `visit` with what is left of each entry in a damaged store. What is damaged comes from
+    /// `backup`, if that has it. Children may precede their parents.
     ///
     /// # Errors
     /// Stops at the first error from `visit`, or from the store unless it is a damaged page.
-    pub fn salvage<E: From<DirectoryError>>(&self, visit: impl FnMut(Salvaged) -> Result<(), E>) -> Result<(), E> {
+    pub fn salvage<E: From<DirectoryError>>(
+        &self,
+        backup: Option<&ReadView>,
+        visit: impl FnMut(Salvaged) -> Result<(), E>,
+    ) -> Result<(), E> {
         let version = self.0.current.load_full();
-        salvage::salvage(&version.view, version.state.next_id, visit)
+        salvage::salvage(&version.view, version.state.next_id, backup, visit)
     }
 
     /// Returns a view of the newest version.

@@ -10,22 +10,27 @@ use crate::tree::naming_context::suffix_rdn_key;
 use crate::tree::records::Records;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::tables::{self, DN, FIRST_ENTRY_ID, ID2ENTRY, ROOT_ID};
-use bindery_model::dn::Rdn;
-use bindery_model::entry::{AttributeDescription, Entry};
+use bindery_model::dn::{NormDn, Rdn};
+use bindery_model::entry::AttributeDescription;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// An attribute description, with its values.
+pub type NamedValues = (String, Vec<Vec<u8>>);
+
 /// What is left of one entry.
-#[derive(Debug)]
-pub enum Salvaged {
-    Entry {
-        dn: String,
-        entry: Entry,
-        /// The out-of-line attributes that are damaged, and therefore not in `entry`.
-        lacks: Vec<AttributeDescription>,
-    },
-    /// The entry is damaged, or the name of an ancestor is. The RDN of a damaged entry has its
-    /// normalised spelling.
-    Lost { dn: Option<String> },
+#[derive(Debug, Default)]
+pub struct Salvaged {
+    /// `None` if the name of the entry, or of an ancestor, is lost. The RDN of a damaged entry has
+    /// its normalised spelling.
+    pub dn: Option<String>,
+    /// Empty if the entry is lost.
+    pub attributes: Vec<NamedValues>,
+    /// The whole entry comes from the backup.
+    pub is_old: bool,
+    /// The damaged attributes that come from the backup.
+    pub old: Vec<String>,
+    /// The damaged attributes that the backup lacks too.
+    pub lacks: Vec<String>,
 }
 
 /// The parent and the RDN of each damaged entry, if they can be read.
@@ -35,6 +40,7 @@ type Damaged = BTreeMap<u64, Option<(u64, String)>>;
 pub(crate) fn salvage<E: From<DirectoryError>>(
     view: &ReadView,
     next_id: u64,
+    backup: Option<&ReadView>,
     mut visit: impl FnMut(Salvaged) -> Result<(), E>,
 ) -> Result<(), E> {
     let damaged = find_damaged(view, next_id)?;
@@ -43,12 +49,42 @@ pub(crate) fn salvage<E: From<DirectoryError>>(
         if loaded.is_none() && !damaged.contains_key(&id) {
             continue;
         }
-        visit(match (loaded, dn_of(view, &damaged, id)?) {
-            (Some(loaded), Some(dn)) => complete(view, id, dn, loaded)?,
-            (_, dn) => Salvaged::Lost { dn },
-        })?;
+        let Some(dn) = dn_of(view, &damaged, id)? else {
+            visit(Salvaged::default())?;
+            continue;
+        };
+        let mut found = Salvaged::default();
+        match loaded {
+            Some(loaded) => (found.attributes, found.lacks) = read(view, id, loaded)?,
+            None => found.is_old = true,
+        }
+        if found.is_old || !found.lacks.is_empty() {
+            found.fill(backup.map(|backup| backed_up(backup, id, &dn)).transpose()?.unwrap_or_default());
+        }
+        visit(Salvaged { dn: Some(dn), ..found })?;
     }
     Ok(())
+}
+
+impl Salvaged {
+    fn fill(&mut self, mut older: Vec<NamedValues>) {
+        if !self.is_old {
+            older.retain(|(name, _)| self.lacks.contains(name));
+            self.old = older.iter().map(|(name, _)| name.clone()).collect();
+            self.lacks.retain(|name| !self.old.contains(name));
+        }
+        self.attributes.extend(older);
+    }
+}
+
+/// Returns the attributes that the entry has in `backup`. Its id must match as well as its DN, or
+/// a person could get the password of an earlier one with the same name.
+fn backed_up(backup: &ReadView, id: u64, dn: &str) -> Result<Vec<NamedValues>, DirectoryError> {
+    let normal = |dn: &str| NormDn::parse(dn, backup.schema());
+    let is_same =
+        dit::dn_text(&backup.store, id)?.and_then(|old| normal(&old)).is_some_and(|old| Some(old) == normal(dn));
+    let Some(loaded) = load(backup, id)?.filter(|_| is_same) else { return Ok(Vec::new()) };
+    Ok(read(backup, id, loaded)?.0)
 }
 
 /// Returns `None` instead of an error that a damaged page has caused.
@@ -64,14 +100,20 @@ fn load(view: &ReadView, id: u64) -> Result<Option<Loaded>, DirectoryError> {
     view.store.record(ID2ENTRY, &tables::id_key(id), decode)?.transpose()
 }
 
-fn complete(view: &ReadView, id: u64, dn: String, mut loaded: Loaded) -> Result<Salvaged, DirectoryError> {
+/// Returns the intact attributes of an entry, and the names of the others.
+fn read(view: &ReadView, id: u64, mut loaded: Loaded) -> Result<(Vec<NamedValues>, Vec<String>), DirectoryError> {
+    let name = |description: &AttributeDescription| {
+        let unknown = || DirectoryError::inconsistent(format!("entry {id} has an attribute that is not in the schema"));
+        description.to_text(view.schema()).ok_or_else(unknown)
+    };
     let mut lacks = Vec::new();
     for (description, _) in loaded.large.clone() {
         if intact(loaded.take_in(&view.store, id, |own| *own == description))?.is_none() {
-            lacks.push(description);
+            lacks.push(name(&description)?);
         }
     }
-    Ok(Salvaged::Entry { dn, entry: loaded.entry, lacks })
+    let named = loaded.entry.attributes.into_iter().map(|own| Ok((name(&own.description)?, own.values)));
+    Ok((named.collect::<Result<_, DirectoryError>>()?, lacks))
 }
 
 fn find_damaged(view: &ReadView, next_id: u64) -> Result<Damaged, DirectoryError> {
