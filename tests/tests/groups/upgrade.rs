@@ -81,12 +81,28 @@ fn with_clients(driver: &mut Driver, work: impl FnOnce(&mut ProcessCluster) + Se
     });
 }
 
-/// Makes each version hand over to the other, and vote for it.
+/// Makes each version hand over to the other, vote for it and follow it.
 fn pass_leadership_around(cluster: &ProcessCluster) {
     for at in [0, 1, 2, 0, 2, 1, 0] {
         cluster.nodes[0].admin_ok(&["leader", "transfer", "--to", &cluster.nodes[at].name]);
         wait_until("leadership has moved", || cluster.leader() == at);
+        replicate_a_photo(cluster);
     }
+}
+
+/// A large entry takes another path to the followers. A node answers a write only after it has
+/// applied all earlier ones.
+fn replicate_a_photo(cluster: &ProcessCluster) {
+    let (dn, photo) = (format!("uid=photo,{SUFFIX}"), "x".repeat(5_000_000));
+    let mut leader = admin(&cluster.nodes[cluster.leader()]);
+    leader.add_person(SUFFIX, "photo").unwrap().ok();
+    leader.modify(&dn, &[(Add, "jpegPhoto", &[&photo])]).unwrap().ok();
+    for node in &cluster.nodes {
+        let mut client = admin(node);
+        client.modify(&dn, &[(Add, "description", &[&node.name])]).unwrap().ok();
+        assert!(client.search(&search(&dn, "(uid=*)")).unwrap().ok().entries[0].values("jpegPhoto") == [&*photo]);
+    }
+    leader.delete(&dn).unwrap().ok();
 }
 
 fn await_indexes(cluster: &ProcessCluster) {

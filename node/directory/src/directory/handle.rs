@@ -187,8 +187,8 @@ impl Directory {
         consistency::check(&store, &view, progress)
     }
 
-    /// Calls `visit` with what is left of each entry in a damaged store. What is damaged comes from
-    /// `backup`, if that has it. Children may precede their parents.
+    /// Calls `visit` with what is left of each entry in a damaged store. What is damaged comes
+    /// from `backup`, if that has it. Children may precede their parents.
     ///
     /// # Errors
     /// Stops at the first error from `visit`, or from the store unless it is a damaged page.

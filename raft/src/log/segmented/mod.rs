@@ -188,8 +188,8 @@ fn verify(
     Ok((segments, generation, last.max(purged)))
 }
 
-/// Returns whether `truncation` has removed the entries of the segments `starts`. Damage can end an
-/// earlier segment at the very index of a truncation that was completed long ago.
+/// Returns whether `truncation` has removed the entries of the segments `starts`. Damage can end
+/// an earlier segment at the very index of a truncation that was completed long ago.
 fn are_cut(files: &dyn LogFiles, path: &Path, starts: &[u64], truncation: Truncation) -> Result<bool, LogError> {
     for path in starts.iter().map(|start| segment_path(path, *start)) {
         let first = files.open(&path, false).and_then(|file| Scan::new(file)?.next_record(0));
