@@ -133,7 +133,12 @@ fn run(data: &Path, memory_bytes: u64) -> Result<(CheckReport, u64), String> {
     if terminal {
         let _ = writeln!(std::io::stderr());
     }
-    Ok((report.map_err(failed)?, directory.view().applied_index()))
+    let mut report = report.map_err(failed)?;
+    // Opening passes over a damaged checkpoint, and then the check sees only the older one.
+    if let Some(damage) = directory.damage().filter(|_| report.problems.is_empty()) {
+        report.problems.push(format!("{damage}; the figures may be from the checkpoint before the last"));
+    }
+    Ok((report, directory.view().applied_index()))
 }
 
 fn print(summary: &Summary<'_>, format: Format) -> Result<(), bindery_ctl::CtlError> {

@@ -9,14 +9,15 @@ use bindery_ctl::output::{self, counted, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
 use bindery_directory::{Directory, Salvaged};
 use bindery_model::ldif::Writer;
-use bindery_raft::Loss;
+use bindery_raft::{Loss, StartError};
 use bindery_store::OsFiles;
 use clap::Args;
 
+use super::dump_backup;
+use super::offline::{self, ReplayError};
 use super::scratch::Scratch;
 use super::serve::ServeArgs;
 use super::support::print_error;
-use super::{dump_backup, offline};
 use crate::config::Config;
 use crate::error::AnyError;
 use crate::host::lock::{self, LockError};
@@ -89,6 +90,7 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
         let index = grouped(directory.view().applied_index());
         output::note(&format!("warning: any writes after log index {index} are missing: {why}"));
     }
+    check(&directory, backup.as_ref().map(|(_, backup)| backup))?;
     let (mut writer, mut counts) = (Writer::new(BufWriter::new(&mut sink)), Counts::default());
     let backup = backup.as_ref().map(|(_, directory)| directory.view());
     directory.salvage(backup.as_ref(), |found| export(&found, &mut writer, &mut counts))?;
@@ -110,6 +112,21 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
     Ok(gap.is_none() && old + incomplete + lost == 0)
 }
 
+/// Refuses an export that would do harm if it were mirrored into the restored backup.
+fn check(directory: &Directory, backup: Option<&Directory>) -> Result<(), AnyError> {
+    if !directory.view().settings().is_bootstrapped() {
+        return Err("the store is empty; if you have moved the damaged one aside, put it back first".into());
+    }
+    let Some(backup) = backup else { return Ok(()) };
+    if !directory.shares_ids_with(backup)? {
+        return Err("the backup is from another directory, or from before this one was loaded anew".into());
+    }
+    if backup.time_us() > directory.time_us() {
+        return Err("the backup is newer than what is left of this store, so restore it and load no export".into());
+    }
+    Ok(())
+}
+
 /// Copies the node's data to the folder `to`, because opening a store or a log writes to it.
 /// Applies the log there, and returns why it ended early, if it did.
 fn replay_copy(config: &Config, to: &Path) -> Result<(Directory, Option<String>), AnyError> {
@@ -128,6 +145,7 @@ fn replay_copy(config: &Config, to: &Path) -> Result<(Directory, Option<String>)
         Ok(Loss::Nothing) => Some("the log has unreadable sectors, which may have held its end".to_owned()),
         Ok(Loss::End) => Some("the log has lost its end".to_owned()),
         Ok(Loss::Damage { cause, .. }) => Some(cause.to_string()),
+        Err(ReplayError::Log(StartError::Core(why))) => Some(why),
         Err(error) => Some(error.to_string()),
     };
     // The user knows the files by their real place.

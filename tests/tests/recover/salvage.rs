@@ -90,6 +90,8 @@ fn whichever_page_is_damaged_each_entry_is_exported_or_reported() {
         let (output, exported) = salvage(node, &[]);
         let report = text(&output);
         assert_eq!(output.status.success(), exported == all, "page {page}: {report}");
+        // A damaged meta block looks like a checkpoint that a crash has torn.
+        assert!(exported == all || page < 2 || !node.admin(&["check"]).status.success(), "page {page}: {report}");
         if report.contains("no entry can be read") || report.contains("any writes after") {
             continue;
         }
@@ -173,6 +175,52 @@ fn the_backup_supplies_a_damaged_photo_but_not_an_earlier_holder_of_a_name() {
     fails(&output, &format!("from the backup: {} (only jpegPhoto)", dn("u300")));
     assert_eq!(named(&text(&output), "lost: "), [dn("u7")]);
     assert!(exported.iter().any(|record| name(record) == dn("u300") && record.contains("jpegPhoto: portrait")));
+}
+
+#[test]
+fn the_backup_supplies_entries_whose_names_are_damaged_or_that_have_moved() {
+    let mut cluster = loaded(small(), &people(PEOPLE));
+    let node = &mut cluster.nodes[0];
+    let backup = node.directory.join("backup").display().to_string();
+    node.admin_ok(&["backup", &backup]);
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.modify_dn(&dn("u100"), "uid=u100", false, Some(&dn("u400"))).unwrap().ok();
+    let names = |records: BTreeSet<String>| records.iter().map(|own| name(own).to_owned()).collect::<BTreeSet<_>>();
+    let all = names(records(&node.admin_ok(&["dump"])));
+    node.stop();
+    ["u100", "u555"].iter().for_each(|uid| damage(node, uid));
+    has(&text(&salvage(node, &[]).0), "whose DN cannot be read");
+    let (output, exported) = salvage(node, &["--backup", &backup]);
+    fails(&output, "0 incomplete, 0 lost");
+    assert_eq!(names(exported), all);
+}
+
+#[test]
+fn a_newer_or_foreign_backup_or_an_empty_store_yields_no_export() {
+    let (mut cluster, other) = (survivor(), loaded(small(), &people(IN_STORE)));
+    let (older, backup) = (cluster.path().join("older"), cluster.path().join("backup").display().to_string());
+    let refuses = |node: &Node, why| {
+        fails(&salvage(node, &["--backup", &backup]).0, why);
+        assert!(!node.directory.join("salvaged.ldif").exists());
+    };
+    other.nodes[0].admin_ok(&["backup", &backup]);
+    refuses(&cluster.nodes[0], "from another directory");
+    copy(&cluster.nodes[0].data(), &older);
+    cluster.nodes[0].start();
+    cluster.wait_ready(patience());
+    let node = &mut cluster.nodes[0];
+    Client::admin(node.ldap).unwrap().add_person(SUFFIX, "newer").unwrap().ok();
+    node.admin_ok(&["backup", &backup]);
+    node.kill();
+    node.wipe();
+    copy(&older, &node.data());
+    refuses(node, "the backup is newer");
+    fs::remove_dir_all(node.data().join("store")).unwrap();
+    node.start();
+    eventually(node, |node| node.data().join("store/store").exists());
+    node.kill();
+    fs::remove_dir_all(node.data().join("raft")).unwrap();
+    refuses(node, "the store is empty");
 }
 
 #[test]

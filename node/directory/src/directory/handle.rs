@@ -201,6 +201,14 @@ impl Directory {
         salvage::salvage(&version.view, version.state.next_id, backup, visit)
     }
 
+    /// Returns whether `backup` seems to be a state of this directory, which may be damaged.
+    ///
+    /// # Errors
+    /// Fails if the store does, unless it is a damaged page.
+    pub fn shares_ids_with(&self, backup: &Directory) -> Result<bool, DirectoryError> {
+        salvage::shares_ids(&self.view(), &backup.view(), backup.0.current.load().state.next_id)
+    }
+
     /// Returns a view of the newest version.
     pub fn view(&self) -> ReadView {
         self.0.current.load().view.clone()

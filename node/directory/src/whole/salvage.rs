@@ -3,6 +3,7 @@
 //! An entry holds its own RDN and its parent's id, so it needs no other tree. The `PARENT` and
 //! `DN` trees only serve to name the lost entries, which the DNs of their descendants need too.
 
+use super::uuids::UUID;
 use crate::error::DirectoryError;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, DEPTH_MAX};
@@ -10,9 +11,12 @@ use crate::tree::naming_context::suffix_rdn_key;
 use crate::tree::records::Records;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::tables::{self, DN, FIRST_ENTRY_ID, ID2ENTRY, ROOT_ID};
-use bindery_model::dn::{NormDn, Rdn};
+use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry::AttributeDescription;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// About so many entries show whether a backup is from the same directory.
+const SAMPLES: u64 = 1000;
 
 /// An attribute description, with its values.
 pub type NamedValues = (String, Vec<Vec<u8>>);
@@ -43,7 +47,10 @@ pub(crate) fn salvage<E: From<DirectoryError>>(
     backup: Option<&ReadView>,
     mut visit: impl FnMut(Salvaged) -> Result<(), E>,
 ) -> Result<(), E> {
-    let damaged = find_damaged(view, next_id)?;
+    let mut damaged = find_damaged(view, next_id)?;
+    if let Some(backup) = backup {
+        name_as_in(backup, view, &mut damaged)?;
+    }
     for id in FIRST_ENTRY_ID..next_id {
         let loaded = intact(load(view, id))?.flatten();
         if loaded.is_none() && !damaged.contains_key(&id) {
@@ -77,14 +84,40 @@ impl Salvaged {
     }
 }
 
-/// Returns the attributes that the entry has in `backup`. Its id must match as well as its DN, or
-/// a person could get the password of an earlier one with the same name.
+/// Returns the attributes that the entry has in `backup`, unless they belong to another RDN. The
+/// id finds it. By its DN, a person could get the password of an earlier one with the same name.
 fn backed_up(backup: &ReadView, id: u64, dn: &str) -> Result<Vec<NamedValues>, DirectoryError> {
-    let normal = |dn: &str| NormDn::parse(dn, backup.schema());
-    let is_same =
-        dit::dn_text(&backup.store, id)?.and_then(|old| normal(&old)).is_some_and(|old| Some(old) == normal(dn));
-    let Some(loaded) = load(backup, id)?.filter(|_| is_same) else { return Ok(Vec::new()) };
+    let rdn = |dn: &str| Dn::parse(dn).ok()?.rdn()?.normalize(backup.schema()).ok();
+    let Some(loaded) = load(backup, id)?.filter(|old| rdn(&old.rdn) == rdn(dn)) else { return Ok(Vec::new()) };
     Ok(read(backup, id, loaded)?.0)
+}
+
+/// Gives the entries whose name is damaged too the one that they have in `backup`.
+fn name_as_in(backup: &ReadView, view: &ReadView, damaged: &mut Damaged) -> Result<(), DirectoryError> {
+    for (id, name) in damaged.iter_mut().filter(|(_, name)| name.is_none()) {
+        let mut rdn = String::new();
+        let Some(old_parent) = dit::append_rdn(&backup.store, *id, &mut rdn)? else { continue };
+        let record = intact(dit::parent_record(&view.store, *id))?.flatten();
+        *name = Some((record.map_or(old_parent, |record| record.parent), rdn));
+    }
+    Ok(())
+}
+
+/// Returns whether most of the ids that both have stand for the same entry. A few may differ,
+/// because a client can replace an `entryUUID`.
+pub(crate) fn shares_ids(view: &ReadView, backup: &ReadView, next_id: u64) -> Result<bool, DirectoryError> {
+    let uuid = |view: &ReadView, id| -> Result<_, DirectoryError> {
+        let (attribute, loaded) = (view.schema().attribute_id(UUID.as_bytes()), intact(load(view, id))?.flatten());
+        let mut attributes = loaded.into_iter().flat_map(|loaded| loaded.entry.attributes);
+        Ok(attributes.find(|own| Some(own.description.id) == attribute).map(|own| own.values))
+    };
+    let (mut same, mut different) = (0, 0);
+    for id in (FIRST_ENTRY_ID..next_id).step_by((next_id / SAMPLES).max(1) as usize) {
+        if let (Some(own), Some(old)) = (uuid(view, id)?, uuid(backup, id)?) {
+            *(if own == old { &mut same } else { &mut different }) += 1;
+        }
+    }
+    Ok(same >= different)
 }
 
 /// Returns `None` instead of an error that a damaged page has caused.
