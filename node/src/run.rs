@@ -28,7 +28,9 @@ use crate::replica::machine::DirectoryMachine;
 use crate::replica::options::{directory_options, raft_options};
 use crate::replica::read::Reads;
 use crate::replica::write::Writes;
-use crate::replica::{bootstrap, clock, consistency, data_dir, ignored, index_build, repair, seal, seed, upkeep};
+use crate::replica::{
+    bootstrap, clock, consistency, data_dir, ignored, index_build, label, repair, seal, seed, upkeep,
+};
 use crate::tls::{self, Certificates, NodeNetwork, Protection};
 
 /// Marks the binary of `deploy/optimise`. An image gets the plain one if that script fails.
@@ -50,6 +52,9 @@ pub enum RunError {
     /// An interrupted restore has left the data directory incomplete.
     #[error(transparent)]
     RestoreCutOff(#[from] data_dir::RestoreCutOff),
+    /// The store is from another cluster.
+    #[error(transparent)]
+    ForeignStore(#[from] label::ForeignStore),
     /// An interrupted recovery cannot be completed.
     #[error("{data}: cannot complete the recovery: {source}", data = data.display())]
     Recovery {
@@ -266,7 +271,9 @@ async fn open_directory(
     tracing::info!("Bindery {}{BUILD}", env!("CARGO_PKG_VERSION"));
     // A slip in a relative path, or a stray character, starts an empty directory.
     tracing::info!("data in {:?}", std::path::absolute(&config.data).as_ref().unwrap_or(&config.data));
-    data_dir::create_parts(&config.data).map_err(|source| RunError::Parts { data: config.data.clone(), source })?;
+    let prepared = data_dir::create_parts(&config.data).and_then(|()| label::remove_stale(&config.data));
+    prepared.map_err(|source| RunError::Parts { data: config.data.clone(), source })?;
+    label::check(config)?;
     let folder = config.data.join("store");
     let has_peers = config.has_peers();
     let open = || -> Result<_, DirectoryError> {
@@ -311,11 +318,15 @@ fn with_advice(source: StartError, config: &Config) -> RunError {
     RunError::Log { source, advice }
 }
 
-/// Returns [`raft_options`], with the disk history from the seal and a hook that renews the seal.
+/// Returns [`raft_options`], with the disk history from the seal. Once the node has caught up, it
+/// labels its store and renews the seal.
 fn sealed_raft_options(config: &Config) -> Result<Options, RunError> {
-    let (found, data) = (seal::inspect(&config.data).map_err(RunError::Seal)?, config.data.clone());
+    let (found, kept) = (seal::inspect(&config.data).map_err(RunError::Seal)?, config.clone());
     let renew = move || {
-        if let Err(error) = seal::renew(&data) {
+        if let Err(error) = label::write(&kept) {
+            tracing::warn!(%error, "the store was not labelled with its cluster");
+        }
+        if let Err(error) = seal::renew(&kept.data) {
             tracing::warn!(%error, "the data directory was not sealed: the next start may wait for all other voters");
         }
     };

@@ -11,6 +11,7 @@ use bindery_raft::{Loss, MachineError, StartError, SystemRandomness, apply_whole
 use bindery_store::BLOCK_BYTES;
 
 use crate::config::Config;
+use crate::replica::label::{self, ForeignStore};
 use crate::replica::machine::{DirectoryMachine, Fetch, Sources};
 use crate::replica::options::raft_options;
 
@@ -24,6 +25,8 @@ pub enum ReplayError {
     Store(#[from] DirectoryError),
     #[error(transparent)]
     Log(#[from] StartError),
+    #[error(transparent)]
+    Foreign(#[from] ForeignStore),
     #[error("cannot start: {0}")]
     Runtime(#[from] io::Error),
 }
@@ -31,6 +34,7 @@ pub enum ReplayError {
 /// Applies the entire local log, including uncommitted entries, or the entries before the first
 /// one that fails. Takes no checkpoint. `advice` ends the error if the node lacks some data.
 pub fn replay(directory: &Directory, config: &Config, advice: &'static str) -> Result<Loss, ReplayError> {
+    label::check(config)?;
     let machine = Arc::new(DirectoryMachine::new(directory.clone(), Arc::new(NoPeers { advice }))?);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     Ok(runtime.block_on(apply_whole_log(&raft_options(config), machine, &SystemRandomness))?)

@@ -18,6 +18,7 @@ use crate::error::AnyError;
 use crate::host::disk::{is_mount_point, sync_folder};
 use crate::host::{lock, work_folder};
 use crate::replica::data_dir::{PARTS, check_link, restore_marker, restore_was_interrupted};
+use crate::replica::label;
 use crate::replica::machine::applied_from_raft;
 
 /// The size of the read buffer.
@@ -171,5 +172,6 @@ pub fn fill(input: &mut dyn Read, config: &Config) -> Result<u64, AnyError> {
     })?;
     let cluster = cluster.ok_or_else(|| "the backup could not be read".to_owned())?;
     cluster.write(Arc::new(bindery_raft::OsFiles), &config.data.join("raft"))?;
+    label::write(config)?;
     Ok(index)
 }

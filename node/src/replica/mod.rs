@@ -2,8 +2,9 @@
 //!
 //! * Requests: `write` proposes commands, `machine` applies committed entries, and `read` returns
 //!   views that are recent enough.
-//! * Startup: `seal` and `data_dir` inspect the data directory, and `options` configures the store
-//!   and Raft. In a new cluster, `bootstrap` creates the directory and `seed` loads its entries.
+//! * Startup: `seal`, `label` and `data_dir` inspect the data directory, and `options` configures
+//!   the store and Raft. In a new cluster, `bootstrap` creates the directory and `seed` loads its
+//!   entries.
 //! * Integrity: `consistency` compares the replicas, `repair` handles corrupt pages, and `fetch`
 //!   copies the directory from another node.
 //! * Maintenance: `clock` advances the directory's time, `index_build` builds indexes, and
@@ -16,6 +17,7 @@ pub mod data_dir;
 pub mod fetch;
 pub mod ignored;
 pub mod index_build;
+pub mod label;
 pub mod last_backup;
 pub mod machine;
 #[cfg(test)]

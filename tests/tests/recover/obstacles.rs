@@ -212,6 +212,53 @@ fn the_only_node_rebuilds_a_damaged_store_from_a_complete_log() {
     serves(&mut cluster, 1);
 }
 
+/// The stranger's store is further along, so the node would take its own log for outdated.
+#[test]
+fn the_store_of_another_cluster_is_refused_and_costs_no_write() {
+    let (mut cluster, mut other) = (survivor(), survivor());
+    serves(&mut other, IN_STORE + IN_LOG);
+    other.nodes[0].start();
+    other.wait_ready(patience());
+    other.nodes[0].stop();
+    let node = &mut cluster.nodes[0];
+    let (store, own) = (node.data().join("store"), node.directory.join("own"));
+    fs::rename(&store, &own).unwrap();
+    copy(&other.nodes[0].data().join("store"), &store);
+    has(&refusal(node), "\"store\" is from cluster");
+    fails(&run(node, RECOVER), "\"store\" is from cluster");
+    replace_contents(&store, &own);
+    serves(&mut cluster, IN_STORE + IN_LOG);
+}
+
+#[test]
+fn a_recovery_does_not_accept_the_old_store_back() {
+    let mut cluster = survivor();
+    let node = &mut cluster.nodes[0];
+    succeeds(&run(node, RECOVER), "new cluster");
+    let (store, new) = (node.data().join("store"), node.directory.join("new"));
+    copy(&store, &new);
+    replace_contents(&store, &node.data().join("before-recovery/store"));
+    has(&refusal(node), "\"store\" is from cluster");
+    // Copying over the old files must be enough.
+    copy(&new.join("."), &store);
+    serves(&mut cluster, IN_STORE + IN_LOG);
+}
+
+#[test]
+fn a_missing_damaged_or_stale_label_of_the_store_is_written_anew() {
+    let mut cluster = ProcessCluster::start(small());
+    cluster.nodes[0].stop();
+    let store = cluster.nodes[0].data().join("store");
+    let (label, own) = (store.join("cluster"), fs::read(store.join("cluster")).unwrap());
+    for script in ["rm cluster", "truncate -s 9 cluster", "rm store; printf %032d 7 >cluster"] {
+        assert!(Command::new("sh").args(["-ec", script]).current_dir(&store).status().unwrap().success());
+        cluster.nodes[0].start();
+        cluster.wait_ready(patience());
+        wait_until(script, || fs::read(&label).is_ok_and(|label| label == own));
+        cluster.nodes[0].stop();
+    }
+}
+
 #[test]
 fn a_wrong_path_is_left_as_it_was() {
     let cluster = ProcessCluster::prepare(small());
