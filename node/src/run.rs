@@ -273,7 +273,7 @@ async fn open_directory(
     tracing::info!("data in {:?}", std::path::absolute(&config.data).as_ref().unwrap_or(&config.data));
     let prepared = data_dir::create_parts(&config.data).and_then(|()| label::remove_stale(&config.data));
     prepared.map_err(|source| RunError::Parts { data: config.data.clone(), source })?;
-    label::check(config)?;
+    label::check(&config.data)?;
     let folder = config.data.join("store");
     let has_peers = config.has_peers();
     let open = || -> Result<_, DirectoryError> {
@@ -321,12 +321,12 @@ fn with_advice(source: StartError, config: &Config) -> RunError {
 /// Returns [`raft_options`], with the disk history from the seal. Once the node has caught up, it
 /// labels its store and renews the seal.
 fn sealed_raft_options(config: &Config) -> Result<Options, RunError> {
-    let (found, kept) = (seal::inspect(&config.data).map_err(RunError::Seal)?, config.clone());
+    let (found, data) = (seal::inspect(&config.data).map_err(RunError::Seal)?, config.data.clone());
     let renew = move || {
-        if let Err(error) = label::write(&kept) {
+        if let Err(error) = label::write(&data) {
             tracing::warn!(%error, "the store was not labelled with its cluster");
         }
-        if let Err(error) = seal::renew(&kept.data) {
+        if let Err(error) = seal::renew(&data) {
             tracing::warn!(%error, "the data directory was not sealed: the next start may wait for all other voters");
         }
     };

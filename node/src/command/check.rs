@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::support::print_error;
 use crate::host::{lock, units};
-use crate::replica::data_dir;
+use crate::replica::{data_dir, label};
 
 /// Check a stopped node's data: checksums, structure, free space and indexes
 ///
@@ -102,7 +102,7 @@ pub fn main(args: &CheckArgs) -> u8 {
 
 fn run(data: &Path, memory_bytes: u64) -> Result<(CheckReport, u64), String> {
     let folder = data.join("store");
-    if !folder.is_dir() {
+    if !data_dir::PARTS.iter().any(|part| data.join(part).is_dir()) {
         return Err(format!(
             "{}: found no directory of a node; pass the node's data directory with --data",
             data.display()
@@ -110,6 +110,7 @@ fn run(data: &Path, memory_bytes: u64) -> Result<(CheckReport, u64), String> {
     }
     data_dir::require_store(data)?;
     let _lock = lock::data_directory(data).map_err(|error| error.to_string())?;
+    label::check(data).map_err(|error| error.to_string())?;
     let arena_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
     let options = DirectoryOptions {
         store: StoreOptions { arena_bytes, ..StoreOptions::default() },

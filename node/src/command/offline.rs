@@ -34,7 +34,7 @@ pub enum ReplayError {
 /// Applies the entire local log, including uncommitted entries, or the entries before the first
 /// one that fails. Takes no checkpoint. `advice` ends the error if the node lacks some data.
 pub fn replay(directory: &Directory, config: &Config, advice: &'static str) -> Result<Loss, ReplayError> {
-    label::check(config)?;
+    label::check(&config.data)?;
     let machine = Arc::new(DirectoryMachine::new(directory.clone(), Arc::new(NoPeers { advice }))?);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     Ok(runtime.block_on(apply_whole_log(&raft_options(config), machine, &SystemRandomness))?)

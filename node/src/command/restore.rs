@@ -172,6 +172,6 @@ pub fn fill(input: &mut dyn Read, config: &Config) -> Result<u64, AnyError> {
     })?;
     let cluster = cluster.ok_or_else(|| "the backup could not be read".to_owned())?;
     cluster.write(Arc::new(bindery_raft::OsFiles), &config.data.join("raft"))?;
-    label::write(config)?;
+    label::write(&config.data)?;
     Ok(index)
 }

@@ -86,8 +86,8 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
     let backup = args.backup.as_deref().map(dump_backup::open).transpose()?;
     let scratch = Scratch::new(&std::env::temp_dir())?;
     let (directory, gap) = replay_copy(config, &scratch.path())?;
+    let index = grouped(directory.view().applied_index());
     if let Some(why) = &gap {
-        let index = grouped(directory.view().applied_index());
         output::note(&format!("warning: any writes after log index {index} are missing: {why}"));
     }
     check(&directory, backup.as_ref().map(|(_, backup)| backup))?;
@@ -102,7 +102,7 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
     }
     let Counts { written, old, incomplete, lost, .. } = counts;
     output::note(&format!(
-        "{} written to {}; {} from the backup, {} incomplete, {} lost",
+        "{} written to {}, up to log index {index}; {} from the backup, {} incomplete, {} lost",
         counted(written, "entry", "entries"),
         args.out.display(),
         grouped(old),
@@ -115,14 +115,24 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
 /// Refuses an export that would do harm if it were mirrored into the restored backup.
 fn check(directory: &Directory, backup: Option<&Directory>) -> Result<(), AnyError> {
     if !directory.view().settings().is_bootstrapped() {
-        return Err("the store is empty; if you have moved the damaged one aside, put it back first".into());
+        return Err(
+            "the store is empty; if you have moved the damaged one aside, put it in the place of this one".into()
+        );
     }
     let Some(backup) = backup else { return Ok(()) };
     if !directory.shares_ids_with(backup)? {
         return Err("the backup is from another directory, or from before this one was loaded anew".into());
     }
-    if backup.time_us() > directory.time_us() {
-        return Err("the backup is newer than what is left of this store, so restore it and load no export".into());
+    // A store that was rolled back and used again has the later time, but may lack writes too.
+    let (theirs, ours) = (backup.view().applied_index(), directory.view().applied_index());
+    if theirs > ours || backup.time_us() > directory.time_us() {
+        return Err(format!(
+            "the backup is newer than what is left of this store (log index {} against {}), so the export would undo \
+             its writes; salvage a node that has more, name an older backup, or restore this one and load no export",
+            grouped(theirs),
+            grouped(ours)
+        )
+        .into());
     }
     Ok(())
 }

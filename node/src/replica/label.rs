@@ -8,9 +8,9 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
+use bindery_raft::Options;
+
 use super::data_dir::store_file;
-use super::options::raft_options;
-use crate::config::Config;
 use crate::host::disk::sync_folder;
 
 const LABEL: &str = "store/cluster";
@@ -36,14 +36,14 @@ fn read(data: &Path) -> Option<String> {
     (id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(id)
 }
 
-fn own_cluster(config: &Config) -> Option<String> {
-    bindery_raft::stored_cluster_id(&raft_options(config))
+fn own_cluster(data: &Path) -> Option<String> {
+    bindery_raft::stored_cluster_id(&Options { data_dir: data.join("raft"), ..Options::default() })
 }
 
 /// Fails if the store is known to be from another cluster. Must precede any use of the log.
-pub fn check(config: &Config) -> Result<(), ForeignStore> {
-    match read(&config.data).zip(own_cluster(config)) {
-        Some((store, log)) if store != log => Err(ForeignStore { data: config.data.clone(), store, log }),
+pub fn check(data: &Path) -> Result<(), ForeignStore> {
+    match read(data).zip(own_cluster(data)) {
+        Some((store, log)) if store != log => Err(ForeignStore { data: data.to_owned(), store, log }),
         _ => Ok(()),
     }
 }
@@ -54,10 +54,10 @@ pub fn remove_stale(data: &Path) -> io::Result<()> {
 }
 
 /// Labels the store with the node's cluster, if it has joined one.
-pub fn write(config: &Config) -> io::Result<()> {
-    let Some(id) = own_cluster(config).filter(|id| read(&config.data).as_ref() != Some(id)) else { return Ok(()) };
-    let mut file = File::create(config.data.join(LABEL))?;
+pub fn write(data: &Path) -> io::Result<()> {
+    let Some(id) = own_cluster(data).filter(|id| read(data).as_ref() != Some(id)) else { return Ok(()) };
+    let mut file = File::create(data.join(LABEL))?;
     file.write_all(format!("{id}\n").as_bytes())?;
     file.sync_all()?;
-    sync_folder(&config.data.join("store"))
+    sync_folder(&data.join("store"))
 }

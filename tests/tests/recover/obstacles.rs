@@ -226,6 +226,7 @@ fn the_store_of_another_cluster_is_refused_and_costs_no_write() {
     copy(&other.nodes[0].data().join("store"), &store);
     has(&refusal(node), "\"store\" is from cluster");
     fails(&run(node, RECOVER), "\"store\" is from cluster");
+    fails(&node.admin(&["check"]), "\"store\" is from cluster");
     replace_contents(&store, &own);
     serves(&mut cluster, IN_STORE + IN_LOG);
 }

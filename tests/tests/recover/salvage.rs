@@ -10,7 +10,7 @@ use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
 use bindery_tests::support::{copy, dn, eventually, fails, file, has, loaded, patience, people, succeeds, text};
 use bindery_wire::request::ChangeOperation::Replace;
 
-use crate::{IN_LOG, IN_STORE, run, small, survivor};
+use crate::{IN_LOG, IN_STORE, run, serves, small, survivor};
 
 const PEOPLE: usize = 600;
 const PAGE_BYTES: usize = 4096;
@@ -209,11 +209,15 @@ fn a_newer_or_foreign_backup_or_an_empty_store_yields_no_export() {
     cluster.nodes[0].start();
     cluster.wait_ready(patience());
     let node = &mut cluster.nodes[0];
-    Client::admin(node.ldap).unwrap().add_person(SUFFIX, "newer").unwrap().ok();
+    let mut client = Client::admin(node.ldap).unwrap();
+    (0..20).for_each(|n| drop(client.add_person(SUFFIX, &format!("newer{n}")).unwrap().ok()));
     node.admin_ok(&["backup", &backup]);
     node.kill();
     node.wipe();
     copy(&older, &node.data());
+    refuses(node, "the backup is newer");
+    serves(&mut cluster, IN_STORE + IN_LOG);
+    let node = &mut cluster.nodes[0];
     refuses(node, "the backup is newer");
     fs::remove_dir_all(node.data().join("store")).unwrap();
     node.start();
@@ -236,6 +240,8 @@ fn a_deleted_store_is_reported_while_it_can_still_be_saved() {
     fails(&node.admin(&["check"]), "store/store is missing");
     fails(&salvage(node, &[]).0, "store/store is missing");
     assert!(!node.data().join("store/store").exists());
+    fs::remove_dir_all(node.data().join("store")).unwrap();
+    fails(&node.admin(&["check"]), "store/store is missing");
 }
 
 #[test]
