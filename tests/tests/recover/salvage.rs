@@ -196,6 +196,34 @@ fn the_backup_supplies_entries_whose_names_are_damaged_or_that_have_moved() {
 }
 
 #[test]
+fn a_group_from_the_backup_follows_the_renames_and_deletions_since() {
+    let members = |uids: &[&str]| uids.iter().map(|uid| format!("member: {}\n", dn(uid))).collect::<String>();
+    let old = members(&["u0", "u1", "u2", "u3", "u4", "dangling", &format!("u{}", PEOPLE - 1)]);
+    let group = format!("dn: cn=staff,{SUFFIX}\nobjectClass: groupOfNames\ncn: staff\ndescription: Doomed\n{old}");
+    let mut cluster = loaded(small(), &(people(PEOPLE) + &group));
+    let node = &mut cluster.nodes[0];
+    let backup = node.directory.join("backup").display().to_string();
+    node.admin_ok(&["backup", &backup]);
+    let mut client = Client::admin(node.ldap).unwrap();
+    client.modify_dn(&dn("u1"), "uid=renamed", true, None).unwrap().ok();
+    client.modify_dn(&dn("u2"), "uid=u2", false, Some(&dn("u9"))).unwrap().ok();
+    client.delete(&dn("u3")).unwrap().ok();
+    client.add_person(SUFFIX, "u3").unwrap().ok();
+    client.modify_dn(&dn("u4"), "uid=dangling", true, None).unwrap().ok();
+    let listed = |records: BTreeSet<String>| {
+        let lines = records.iter().flat_map(|record| record.lines());
+        lines.filter(|line| line.starts_with("member:")).map(str::to_owned).collect::<Vec<_>>()
+    };
+    let expected = listed(records(&node.admin_ok(&["dump"])));
+    assert_eq!(expected.len(), 5);
+    node.stop();
+    damage(node, "Doomed");
+    let (output, exported) = salvage(node, &["--backup", &backup]);
+    fails(&output, &format!("from the backup: cn=staff,{SUFFIX}"));
+    assert_eq!(listed(exported), expected);
+}
+
+#[test]
 fn a_newer_or_foreign_backup_or_an_empty_store_yields_no_export() {
     let (mut cluster, other) = (survivor(), loaded(small(), &people(IN_STORE)));
     let (older, backup) = (cluster.path().join("older"), cluster.path().join("backup").display().to_string());

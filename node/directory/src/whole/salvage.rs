@@ -5,14 +5,16 @@
 
 use super::uuids::UUID;
 use crate::error::DirectoryError;
+use crate::groups::Link;
 use crate::state::view::ReadView;
-use crate::tree::dit::{self, DEPTH_MAX};
+use crate::tree::dit::{self, DEPTH_MAX, Resolved};
 use crate::tree::naming_context::suffix_rdn_key;
 use crate::tree::records::Records;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::tables::{self, DN, FIRST_ENTRY_ID, ID2ENTRY, ROOT_ID};
-use bindery_model::dn::{Dn, Rdn};
+use bindery_model::dn::{Dn, NormDn, Rdn};
 use bindery_model::entry::AttributeDescription;
+use bindery_model::matching::MatchingRule;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// About so many entries show whether a backup is from the same directory.
@@ -65,8 +67,12 @@ pub(crate) fn salvage<E: From<DirectoryError>>(
             Some(loaded) => (found.attributes, found.lacks) = read(view, id, loaded)?,
             None => found.is_old = true,
         }
-        if found.is_old || !found.lacks.is_empty() {
-            found.fill(backup.map(|backup| backed_up(backup, id, &dn)).transpose()?.unwrap_or_default());
+        if let Some(backup) = backup.filter(|_| found.is_old || !found.lacks.is_empty()) {
+            let mut older = backed_up(backup, id, &dn)?;
+            for (_, values) in older.iter_mut().filter(|(name, _)| is_reference(view, name)) {
+                *values = follow(view, &damaged, backup, values)?;
+            }
+            found.fill(older);
         }
         visit(Salvaged { dn: Some(dn), ..found })?;
     }
@@ -80,7 +86,7 @@ impl Salvaged {
             self.old = older.iter().map(|(name, _)| name.clone()).collect();
             self.lacks.retain(|name| !self.old.contains(name));
         }
-        self.attributes.extend(older);
+        self.attributes.extend(older.into_iter().filter(|(_, values)| !values.is_empty()));
     }
 }
 
@@ -90,6 +96,43 @@ fn backed_up(backup: &ReadView, id: u64, dn: &str) -> Result<Vec<NamedValues>, D
     let rdn = |dn: &str| Dn::parse(dn).ok()?.rdn()?.normalize(backup.schema()).ok();
     let Some(loaded) = load(backup, id)?.filter(|old| rdn(&old.rdn) == rdn(dn)) else { return Ok(Vec::new()) };
     Ok(read(backup, id, loaded)?.0)
+}
+
+/// Returns whether renames and deletions update the DNs in the attribute `name`.
+fn is_reference(view: &ReadView, name: &str) -> bool {
+    let schema = view.schema();
+    let id = name.split(';').next().and_then(|name| schema.attribute_id(name.as_bytes()));
+    let mut references = view.config.references.iter().filter(|own| own.link == Link::Dn);
+    id.is_some_and(|id| references.any(|own| schema.subtypes(own.attribute).contains(&id)))
+}
+
+/// Applies the renames and deletions since `backup` to DNs from it. Otherwise a renamed member
+/// would drop out of its group, and the next holder of its name would join.
+fn follow(
+    view: &ReadView,
+    damaged: &Damaged,
+    backup: &ReadView,
+    values: &[Vec<u8>],
+) -> Result<Vec<Vec<u8>>, DirectoryError> {
+    let key = |dn: &[u8]| MatchingRule::DistinguishedNameMatch.normalize(dn, backup.schema()).ok();
+    let (mut current, mut seen) = (Vec::new(), BTreeSet::new());
+    for value in values {
+        let old_key = key(value);
+        let name = old_key.as_deref().and_then(NormDn::from_key).unwrap_or_default();
+        let mut renamed = None;
+        if let Resolved::Found { id } = dit::resolve(&backup.store, backup.settings().naming_contexts(), &name)? {
+            if !damaged.contains_key(&id) && intact(load(view, id))?.flatten().is_none() {
+                continue;
+            }
+            renamed = dn_of(view, damaged, id)?.map(String::into_bytes).filter(|dn| key(dn) != old_key);
+        }
+        let value = renamed.unwrap_or_else(|| value.clone());
+        // A new name may be one that the attribute already had, without such an entry.
+        if key(&value).is_none_or(|key| seen.insert(key)) {
+            current.push(value);
+        }
+    }
+    Ok(current)
 }
 
 /// Gives the entries whose name is damaged too the one that they have in `backup`.
