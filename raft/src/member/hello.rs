@@ -73,8 +73,13 @@ impl Inner {
     /// for the node's consensus core.
     pub(super) async fn greet(&self, address: &str, wants_log_state: bool) -> Result<wire::HelloReply, String> {
         let mut client = self.meeting(address)?;
-        let incarnation = Bytes::copy_from_slice(&self.identity.lock().get().incarnation);
-        let request = wire::HelloRequest { name: self.options.name.clone(), incarnation, wants_log_state };
+        let identity = self.identity.lock().get().clone();
+        let request = wire::HelloRequest {
+            name: identity.name,
+            incarnation: Bytes::copy_from_slice(&identity.incarnation),
+            wants_log_state,
+            node_id: identity.member.map_or(0, |member| member.node_id),
+        };
         match tokio::time::timeout(ASK_TIMEOUT, client.hello(request)).await {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
             Ok(Err(status)) => Err(status.message().to_owned()),

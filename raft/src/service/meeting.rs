@@ -22,17 +22,19 @@ pub(crate) struct Meeting {
 }
 
 impl Inner {
-    /// Returns whether this node leads and is certain that `incarnation` is not a member.
-    fn has_removed(&self, incarnation: &[u8]) -> bool {
+    /// Returns whether this node leads and is certain that the caller is not a member.
+    fn has_removed(&self, caller: &wire::HelloRequest) -> bool {
         let Some(running) = self.running().filter(|running| running.leader() == Leader::Me) else { return false };
         let metrics = running.metrics();
         // Require recent contact with a quorum, because a deposed leader may not know the newest
         // members.
         let max_age = Duration::from_millis(self.options.election_ms.1);
         let mut members = metrics.membership_config.membership().nodes();
+        // The answer with a node's id may arrive after it was removed, and admitted with another.
+        let has_id = |id| caller.node_id == 0 || caller.node_id == id;
         is_membership_committed(&metrics)
             && hears_quorum(&metrics, max_age, |id| last_contact(&metrics, id))
-            && members.all(|(_, member)| member.incarnation[..] != *incarnation)
+            && !members.any(|(id, member)| member.incarnation[..] == caller.incarnation && has_id(*id))
     }
 
     fn hello(&self, request: &wire::HelloRequest) -> wire::HelloReply {
@@ -42,7 +44,7 @@ impl Inner {
             incarnation: Bytes::copy_from_slice(&identity.incarnation),
             name: identity.name,
             founders: self.founder_names(),
-            removed: self.has_removed(&request.incarnation),
+            removed: self.has_removed(request),
             process: self.process,
             abstains: self.running().is_none_or(|running| !running.freshness.may_follow()),
             applied: Some(self.running().and_then(|running| running.apply.applied.applied()).unwrap_or(0)),

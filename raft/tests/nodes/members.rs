@@ -237,6 +237,26 @@ async fn a_removed_member_finds_out_from_a_leader_that_it_never_knew() {
     assert!(ended.contains("was removed"), "{ended}");
 }
 
+/// A late answer to the first request to join has this effect. Here a copy of the blank node gets
+/// the second id.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_member_finds_out_although_it_was_admitted_again_with_another_id() {
+    let mut nodes = Nodes::new(4, |options| options.expect = 3);
+    nodes.nodes[3].start().await;
+    nodes.nodes[3].stop().await;
+    let mut blank = nodes.nodes[3].copy();
+    nodes.start_all().await;
+    nodes.write(3, "a=1").await;
+    nodes.nodes[3].stop().await;
+    nodes.cluster(0).remove_member("n4", soon()).await.unwrap();
+    blank.start().await;
+    barrier(blank.cluster(), soon()).await.unwrap();
+    blank.stop().await;
+    nodes.nodes[3].start().await;
+    let ended = tokio::time::timeout(Duration::from_secs(30), nodes.cluster(3).failed()).await.expect("it finds out");
+    assert!(ended.contains("was removed"), "{ended}");
+}
+
 /// Both would vote under one id. The copy stops, and the original keeps running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copied_directory_does_not_run_beside_its_original() {
