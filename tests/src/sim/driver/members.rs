@@ -64,7 +64,9 @@ impl Driver {
         if self.now_us % READMIT_INTERVAL_US >= self.tick_us {
             return;
         }
-        let via = self.leader();
+        // A term can have several leaders, so the last one in the history may have lost and left.
+        let leads = |n: &usize| self.status(*n).is_some_and(|status| status.role == Role::Leader);
+        let Some(via) = std::iter::once(self.leader()).chain(0..self.nodes.len()).find(leads) else { return };
         for node in &self.nodes {
             if self.status(node.number).is_none_or(|status| status.role != Role::Joining) {
                 continue;
