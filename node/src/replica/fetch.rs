@@ -23,9 +23,6 @@ use crate::tls::NodeNetwork;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// A peer that sends nothing for this long is considered down.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a snapshot from the leader may block a fetch. A healthy transfer finishes sooner, but
-/// the install and the fetch may be waiting for each other.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The minimum interval between warnings that no node provides a snapshot.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -44,8 +41,6 @@ pub struct Fetcher {
     /// The cluster id, for fetches before Raft has started.
     cluster_id: OnceLock<String>,
     last_warning: Mutex<Option<Instant>>,
-    /// The first and the latest of consecutive attempts that another install has blocked.
-    blocked: Mutex<Option<(Instant, Instant)>>,
     /// The nodes to fetch from before the next entry is applied.
     wanted: Mutex<Option<Vec<Peer>>>,
 }
@@ -64,7 +59,6 @@ impl Fetch for Fetcher {
         if self.stopped.load(Ordering::Acquire) {
             return Err(MachineError::new(STOPPED));
         }
-        self.limit_blocking_install(directory)?;
         let damage = directory.damage().map(tracing::field::display);
         let mut failures = Vec::new();
         for peer in self.candidates(from) {
@@ -109,7 +103,6 @@ impl Fetcher {
             stopped: AtomicBool::new(false),
             cluster_id: OnceLock::new(),
             last_warning: Mutex::default(),
-            blocked: Mutex::default(),
             wanted: Mutex::default(),
         }
     }
@@ -142,19 +135,6 @@ impl Fetcher {
         let mut addresses = HashSet::new();
         peers.retain(|peer| peer.name != self.name && addresses.insert(peer.address.clone()));
         peers
-    }
-
-    /// Ends a deadlock: the leader's snapshot waits for apply, while apply waits for this fetch.
-    fn limit_blocking_install(&self, directory: &Directory) -> Result<(), MachineError> {
-        let (now, mut blocked) = (Instant::now(), self.blocked.lock());
-        let since = blocked.filter(|(_, latest)| now - *latest < INSTALL_TIMEOUT).map_or(now, |(first, _)| first);
-        *blocked = directory.is_installing().then_some((since, now));
-        if blocked.is_some() && now - since >= INSTALL_TIMEOUT {
-            return Err(MachineError::new(
-                "another snapshot install has blocked the fetch for too long; restart the node",
-            ));
-        }
-        Ok(())
     }
 
     async fn fetch_from(&self, directory: &Directory, contains: u64, address: &str) -> Result<(), AnyError> {

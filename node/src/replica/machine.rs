@@ -3,8 +3,8 @@
 //! The two crates do not depend on each other, so this file converts between their types. It also
 //! triggers a fetch from another node when the local store cannot apply an entry.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bindery_directory::command::{self, LogEntry};
@@ -17,6 +17,8 @@ use parking_lot::Mutex;
 
 /// The delay before retrying entries that hit a corrupt page.
 const DAMAGE_RETRY: Duration = Duration::from_millis(500);
+
+const FETCHING: &str = "this node is already fetching the directory";
 
 /// Prefix of the replicated settings that name removed nodes.
 pub const REMOVED_NODE: &str = "state.removed.";
@@ -36,7 +38,7 @@ pub trait Fetch: Send + Sync {
     /// Installs a snapshot that includes the log index `contains`. Blocks until it succeeds.
     ///
     /// # Errors
-    /// Fails if the node is stopping, or if another snapshot install blocks this one for too long.
+    /// Fails if the node is stopping.
     fn fetch(&self, directory: &Directory, contains: u64, from: Sources<'_>) -> Result<(), MachineError>;
 
     /// Like [`Fetch::fetch`], but asks each node only once. Returns whether a snapshot was
@@ -65,6 +67,15 @@ pub struct Checkpoints {
     pub took: Option<Duration>,
 }
 
+/// The leader's snapshot. See [`DirectoryMachine::make_way`].
+#[derive(Default)]
+struct Incoming {
+    /// The writer of the current [`Sink`].
+    writer: Weak<Mutex<Option<SnapshotWriter>>>,
+    /// Set from when apply needs a fetch until it returns.
+    is_refused: bool,
+}
+
 /// Implements [`Machine`] for a [`Directory`]. It caches the applied position, because Raft asks
 /// for it through methods that cannot report a read error.
 pub struct DirectoryMachine {
@@ -77,6 +88,7 @@ pub struct DirectoryMachine {
     changing: Arc<Mutex<()>>,
     /// Set while the node waits for a copy of the directory.
     incomplete: AtomicBool,
+    incoming: Mutex<Incoming>,
     /// The last result of [`Directory::durable`]. A stale value is safe, since it only retains
     /// more of the log.
     durable: Mutex<Applied>,
@@ -98,6 +110,7 @@ impl DirectoryMachine {
             applied,
             changing: Arc::default(),
             incomplete: AtomicBool::new(false),
+            incoming: Mutex::default(),
             durable: Mutex::new(durable),
             checkpoints: Arc::new(Mutex::new(Checkpoints { count: 0, last: Instant::now(), took: None })),
         })
@@ -112,7 +125,9 @@ impl DirectoryMachine {
     /// The fetched copy may be ahead of Raft. Entries that it already contains are skipped and get
     /// an empty reply.
     fn apply_all(&self, entries: &[LogEntry]) -> Result<Vec<Bytes>, MachineError> {
-        if let Some(from) = self.fetcher.wanted() {
+        if let Some(from) = self.fetcher.wanted()
+            && !self.make_way(self.applied().position.map_or(0, |applied| applied.index + 1))?
+        {
             self.fetch(self.applied_index(), Sources::Only(&from))?;
         }
         let mut replies = Vec::with_capacity(entries.len());
@@ -128,7 +143,7 @@ impl DirectoryMachine {
                 Err(error) if error.is_damage() => {
                     // Retry even if the repair fails. A reader may have hit the corrupt page, and
                     // these entries may not need it.
-                    if !self.try_repair()? {
+                    if !self.make_way(first.position.index)? && !self.try_repair()? {
                         std::thread::sleep(DAMAGE_RETRY);
                     }
                     continue;
@@ -142,8 +157,25 @@ impl DirectoryMachine {
             if complete {
                 return Ok(replies);
             }
-            self.fetch(lacks, Sources::Any(&self.members()))?;
+            if !self.make_way(lacks)? {
+                self.fetch(lacks, Sources::Any(&self.members()))?;
+            }
         }
+    }
+
+    /// Prevents a deadlock before apply fetches a copy with the entry `next`. The directory takes
+    /// one copy at a time, and Raft installs the leader's snapshot only after apply has returned.
+    ///
+    /// Raft cannot be told to drop a complete snapshot that has the entry. So this installs it as
+    /// the copy, and returns true. Raft ignores an older one, and a partial one just fails.
+    fn make_way(&self, next: u64) -> Result<bool, MachineError> {
+        let mut incoming = self.incoming.lock();
+        incoming.is_refused = true;
+        let writer = incoming.writer.upgrade().and_then(|writer| writer.lock().take());
+        let Some(writer) = writer.filter(|writer| writer.has(next)) else { return Ok(false) };
+        writer.finish().map_err(failed("snapshot"))?;
+        self.incomplete.store(false, Ordering::Release);
+        Ok(true)
     }
 
     /// Fetches the directory. Until that is done, this node neither leads nor serves reads.
@@ -240,6 +272,7 @@ impl Machine for DirectoryMachine {
         let entries: Vec<LogEntry> = entries.into_iter().map(entry_from_raft).collect();
         let _changing = self.changing.lock();
         let replies = self.apply_all(&entries)?;
+        self.incoming.lock().is_refused = false;
         let mut applied = self.applied.lock();
         applied.position = last.or(applied.position);
         if membership.is_some() {
@@ -314,7 +347,12 @@ impl Machine for DirectoryMachine {
     }
 
     fn begin_install(&self) -> Result<Box<dyn SnapshotSink>, MachineError> {
-        let writer = self.directory.begin_install().map_err(failed("snapshot"))?;
+        let mut incoming = self.incoming.lock();
+        if incoming.is_refused {
+            return Err(MachineError::new(FETCHING));
+        }
+        let writer = Arc::new(Mutex::new(Some(self.directory.begin_install().map_err(failed("snapshot"))?)));
+        incoming.writer = Arc::downgrade(&writer);
         Ok(Box::new(Sink {
             writer,
             directory: self.directory.clone(),
@@ -357,7 +395,8 @@ impl SnapshotSource for DamagedSource {
 }
 
 struct Sink {
-    writer: SnapshotWriter,
+    /// Empty once [`DirectoryMachine::make_way`] has installed or dropped the snapshot.
+    writer: Arc<Mutex<Option<SnapshotWriter>>>,
     changing: Arc<Mutex<()>>,
     directory: Directory,
     applied: Arc<Mutex<Applied>>,
@@ -365,12 +404,13 @@ struct Sink {
 
 impl SnapshotSink for Sink {
     fn chunk(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
-        self.writer.chunk(bytes).map_err(failed("snapshot"))
+        let mut writer = self.writer.lock();
+        writer.as_mut().ok_or_else(|| MachineError::new(FETCHING))?.chunk(bytes).map_err(failed("snapshot"))
     }
 
     fn finish(self: Box<Self>) -> Result<(), MachineError> {
         let _changing = self.changing.lock();
-        self.writer.finish().map_err(failed("snapshot"))?;
+        self.writer.lock().take().map_or(Ok(()), SnapshotWriter::finish).map_err(failed("snapshot"))?;
         let applied = self.directory.applied().map_err(failed("snapshot"))?;
         *self.applied.lock() = applied_to_raft(applied);
         Ok(())

@@ -23,11 +23,32 @@ impl Fetch for NoPeers {
     }
 }
 
+/// Copies a directory. Like a real fetch, it fails while another copy is being installed.
+struct FetchFrom(Directory);
+
+impl Fetch for FetchFrom {
+    fn fetch(&self, directory: &Directory, _: u64, _: Sources<'_>) -> Result<(), MachineError> {
+        let mut writer = directory.begin_install().map_err(|error| MachineError::new(error.to_string()))?;
+        writer.chunk(&snapshot(&self.0)).unwrap();
+        writer.finish().unwrap();
+        Ok(())
+    }
+}
+
+fn snapshot(directory: &Directory) -> Vec<u8> {
+    let mut reader = directory.snapshot().unwrap();
+    std::iter::from_fn(|| reader.next_chunk(1 << 20).unwrap()).flatten().collect()
+}
+
 fn open(folder: &Path) -> (Directory, DirectoryMachine) {
+    open_with(folder, Arc::new(NoPeers))
+}
+
+fn open_with(folder: &Path, fetcher: Arc<dyn Fetch>) -> (Directory, DirectoryMachine) {
     let store = StoreOptions { arena_bytes: 4 << 20, ..StoreOptions::default() };
     let options = DirectoryOptions { store, ..DirectoryOptions::default() };
     let directory = Directory::open(Arc::new(OsFiles), folder, options).unwrap();
-    (directory.clone(), DirectoryMachine::new(directory, Arc::new(NoPeers)).unwrap())
+    (directory.clone(), DirectoryMachine::new(directory, fetcher).unwrap())
 }
 
 fn entry(index: u64, body: Body) -> Committed {
@@ -61,11 +82,9 @@ fn entry_0_is_applied_and_already_applied_entries_are_skipped() {
     assert_eq!(directory.applied_position().map(|position| position.index), Some(2));
 }
 
-/// Raft stops the node if it cannot open a snapshot or take a checkpoint. Both write the backlog.
-#[test]
-fn a_corrupt_index_page_fails_only_the_transfer_of_a_snapshot() {
-    let folder = tempfile::tempdir().unwrap();
-    let (directory, machine) = open(folder.path());
+/// Creates a store with two entries.
+fn fill(folder: &Path) {
+    let (directory, machine) = open(folder);
     let request = BootstrapRequest {
         naming_contexts: vec!["o=example".to_owned()],
         admin_dn: Some("cn=admin,o=example".to_owned()),
@@ -77,14 +96,23 @@ fn a_corrupt_index_page_fails_only_the_transfer_of_a_snapshot() {
     add_entry(&directory, &machine, "o=example", &[("objectClass", "organization"), ("o", "example")]);
     add_entry(&directory, &machine, "cn=a,o=example", &[("objectClass", "person"), ("cn", "a"), ("sn", "a")]);
     machine.checkpoint().unwrap();
-    drop((directory, machine));
+}
 
+fn damage_every_page(folder: &Path) {
+    let store = folder.join("store");
+    let inverted: Vec<u8> = std::fs::read(&store).unwrap().iter().map(|byte| !byte).collect();
+    std::fs::write(&store, inverted).unwrap();
+}
+
+/// Raft stops the node if it cannot open a snapshot or take a checkpoint. Both write the backlog.
+#[test]
+fn a_corrupt_index_page_fails_only_the_transfer_of_a_snapshot() {
+    let folder = tempfile::tempdir().unwrap();
+    fill(folder.path());
     // After a restart, the add leaves the index pages on disk.
     let (directory, machine) = open(folder.path());
     add_entry(&directory, &machine, "cn=b,o=example", &[("objectClass", "person"), ("cn", "b"), ("sn", "b")]);
-    let store = folder.path().join("store");
-    let inverted: Vec<u8> = std::fs::read(&store).unwrap().iter().map(|byte| !byte).collect();
-    std::fs::write(&store, inverted).unwrap();
+    damage_every_page(folder.path());
     assert!(directory.snapshot().is_err_and(|error| error.is_damage()));
 
     let mut source = machine.snapshot().unwrap();
@@ -92,4 +120,41 @@ fn a_corrupt_index_page_fails_only_the_transfer_of_a_snapshot() {
     assert!(source.next_chunk(1 << 20).is_err());
     machine.checkpoint().unwrap();
     assert!(!machine.has_failed());
+}
+
+#[test]
+fn a_repair_does_not_wait_for_the_snapshot_of_the_leader() {
+    for state in ["complete", "partial", "old"] {
+        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        folders.iter().for_each(|folder| fill(folder.path()));
+        let (source, leader) = open(folders[0].path());
+        let old = snapshot(&source);
+        let attributes =
+            [("objectClass", "device"), ("cn", "b")].map(|(name, value)| (name.into(), vec![value.into()]));
+        let request = AddRequest { dn: "cn=b,o=example".to_owned(), attributes: attributes.into() };
+        let command = add::prepare(&source.view(), &Identity::Admin, request).unwrap();
+        run(&leader, &command);
+        let new = snapshot(&source);
+
+        let fetcher: Arc<dyn Fetch> = if state == "complete" { Arc::new(NoPeers) } else { Arc::new(FetchFrom(source)) };
+        let (directory, machine) = open_with(folders[1].path(), fetcher);
+        damage_every_page(folders[1].path());
+        let mut sink = machine.begin_install().unwrap();
+        let (most, last) = new.split_at(new.len() - 1);
+        let received = match state {
+            "complete" => &new,
+            "partial" => most,
+            _ => &old,
+        };
+        sink.chunk(received).unwrap();
+        run(&machine, &command);
+        directory.view().locate("cn=b,o=example", &Identity::Admin).unwrap();
+        if state == "complete" {
+            sink.finish().unwrap();
+        } else {
+            assert!(sink.chunk(last).is_err(), "{state}");
+        }
+        assert_eq!(machine.applied(), leader.applied(), "{state}");
+        assert!(!machine.is_incomplete() && machine.begin_install().is_ok(), "{state}");
+    }
 }

@@ -429,11 +429,6 @@ impl Directory {
         Ok(store)
     }
 
-    /// Returns whether a snapshot is being installed.
-    pub fn is_installing(&self) -> bool {
-        *self.0.installing.lock()
-    }
-
     /// Ends a snapshot install. Removes the file of an abandoned install, which may be as large as
     /// the directory.
     pub(crate) fn end_install(&self, was_in_vain: bool) {

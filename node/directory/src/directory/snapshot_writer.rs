@@ -6,7 +6,7 @@ use crate::state::applied::label;
 use crate::state::counters::State;
 use crate::whole::bundle::{Assembled, Assembler};
 use crate::whole::install::{self, Source};
-use crate::whole::snapshot::about;
+use crate::whole::snapshot::{about, position_in};
 use bindery_store::Store;
 
 /// Installs a snapshot. Dropping the writer before [`SnapshotWriter::finish`] leaves the directory
@@ -52,6 +52,11 @@ impl SnapshotWriter {
     /// Fails if the stream is corrupt or the store fails.
     pub fn chunk(&mut self, bytes: &[u8]) -> Result<(), DirectoryError> {
         self.assembler.chunk(bytes)
+    }
+
+    /// Returns whether the whole snapshot has arrived, and includes the log entry `index`.
+    pub fn has(&self, index: u64) -> bool {
+        self.assembler.complete_about().and_then(position_in).is_some_and(|position| position.index >= index)
     }
 
     /// Replaces the directory's content with the snapshot.

@@ -96,9 +96,10 @@ fn an_abandoned_install_leaves_no_file_behind() {
     let mut writer = target.directory.begin_install().unwrap();
     writer.chunk(&chunks(&source().directory, 1 << 16)[0]).unwrap();
     let incoming = target.folder.path().join("store.incoming");
-    assert!(incoming.exists() && target.directory.is_installing());
+    assert!(incoming.exists());
     drop(writer);
-    assert!(!incoming.exists() && !target.directory.is_installing());
+    assert!(!incoming.exists());
+    drop(target.directory.begin_install().unwrap());
 }
 
 #[test]

@@ -28,6 +28,11 @@ pub(crate) fn about(applied: Option<LogPosition>) -> Vec<u8> {
     about
 }
 
+/// Returns the position in the description that [`about`] has made.
+pub(crate) fn position_in(about: &[u8]) -> Option<LogPosition> {
+    LogPosition::parse(about.strip_prefix(ABOUT)?.strip_prefix(&[1])?)
+}
+
 /// Streams one version of the directory as a bundle.
 pub struct SnapshotReader {
     view: View,

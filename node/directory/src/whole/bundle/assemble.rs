@@ -81,16 +81,23 @@ impl Assembler {
         }
     }
 
+    /// Returns the digest of each part, once the bundle is complete.
+    fn digests(&self) -> Option<Vec<Digest>> {
+        let digests: Vec<Digest> = self.parts.iter().map(|part| part.digest).collect::<Option<_>>()?;
+        (!digests.is_empty() && digests.len() >= self.blocks.parts() && self.blocks.at_end()).then_some(digests)
+    }
+
+    /// Returns the description of the bundle, once it is complete.
+    pub(crate) fn complete_about(&self) -> Option<&[u8]> {
+        self.digests().and(self.parts.first()?.about.as_deref())
+    }
+
     /// Checks that the bundle is complete, and finishes its trees.
     ///
     /// # Errors
     /// Fails if the bundle is incomplete, its parts do not match, or the store cannot be written.
     pub(crate) fn finish(self) -> Result<Assembled, DirectoryError> {
-        let digests: Option<Vec<Digest>> = self.parts.iter().map(|part| part.digest).collect();
-        let digests = digests.filter(|digests| !digests.is_empty() && digests.len() >= self.blocks.parts());
-        let Some(digests) = digests.filter(|_| self.blocks.at_end()) else {
-            return Ok(bad("the data is incomplete (it ends early)")?);
-        };
+        let Some(digests) = self.digests() else { return Ok(bad("the data is incomplete (it ends early)")?) };
         let mut abouts = self.parts.into_iter().filter_map(|part| part.about);
         let about = abouts.next().unwrap_or_default();
         if abouts.any(|other| other != about) {
