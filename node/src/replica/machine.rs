@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 /// The delay before retrying entries that hit a corrupt page.
 const DAMAGE_RETRY: Duration = Duration::from_millis(500);
 
-const FETCHING: &str = "this node is already fetching the directory";
+const BUSY: &str = "this node is already getting another copy of the directory";
 
 /// Prefix of the replicated settings that name removed nodes.
 pub const REMOVED_NODE: &str = "state.removed.";
@@ -70,10 +70,28 @@ pub struct Checkpoints {
 /// The leader's snapshot. See [`DirectoryMachine::make_way`].
 #[derive(Default)]
 struct Incoming {
-    /// The writer of the current [`Sink`].
-    writer: Weak<Mutex<Option<SnapshotWriter>>>,
+    /// Belongs to the current [`Sink`].
+    transfer: Weak<Mutex<Transfer>>,
     /// Set from when apply needs a fetch until it returns.
     is_refused: bool,
+}
+
+struct Transfer {
+    /// Empty once the snapshot has been installed or dropped.
+    writer: Option<SnapshotWriter>,
+    /// Raft expects the snapshot's own position, even if a later fetch has overtaken it.
+    installed: Option<Applied>,
+}
+
+impl Transfer {
+    /// Installs the snapshot, unless that has happened, and returns its position.
+    fn install(&mut self, directory: &Directory) -> Result<Applied, MachineError> {
+        if let Some(writer) = self.writer.take() {
+            writer.finish().map_err(failed("snapshot"))?;
+            self.installed = Some(applied_to_raft(directory.applied().map_err(failed("snapshot"))?));
+        }
+        self.installed.clone().ok_or_else(|| MachineError::new(BUSY))
+    }
 }
 
 /// Implements [`Machine`] for a [`Directory`]. It caches the applied position, because Raft asks
@@ -171,9 +189,13 @@ impl DirectoryMachine {
     fn make_way(&self, next: u64) -> Result<bool, MachineError> {
         let mut incoming = self.incoming.lock();
         incoming.is_refused = true;
-        let writer = incoming.writer.upgrade().and_then(|writer| writer.lock().take());
-        let Some(writer) = writer.filter(|writer| writer.has(next)) else { return Ok(false) };
-        writer.finish().map_err(failed("snapshot"))?;
+        let Some(transfer) = incoming.transfer.upgrade() else { return Ok(false) };
+        let mut transfer = transfer.lock();
+        if !transfer.writer.as_ref().is_some_and(|writer| writer.has(next)) {
+            transfer.writer = None;
+            return Ok(false);
+        }
+        transfer.install(&self.directory)?;
         self.incomplete.store(false, Ordering::Release);
         Ok(true)
     }
@@ -348,13 +370,14 @@ impl Machine for DirectoryMachine {
 
     fn begin_install(&self) -> Result<Box<dyn SnapshotSink>, MachineError> {
         let mut incoming = self.incoming.lock();
-        if incoming.is_refused {
-            return Err(MachineError::new(FETCHING));
+        if incoming.is_refused || incoming.transfer.strong_count() > 0 {
+            return Err(MachineError::new(BUSY));
         }
-        let writer = Arc::new(Mutex::new(Some(self.directory.begin_install().map_err(failed("snapshot"))?)));
-        incoming.writer = Arc::downgrade(&writer);
+        let writer = Some(self.directory.begin_install().map_err(failed("snapshot"))?);
+        let transfer = Arc::new(Mutex::new(Transfer { writer, installed: None }));
+        incoming.transfer = Arc::downgrade(&transfer);
         Ok(Box::new(Sink {
-            writer,
+            transfer,
             directory: self.directory.clone(),
             applied: self.applied.clone(),
             changing: self.changing.clone(),
@@ -395,8 +418,7 @@ impl SnapshotSource for DamagedSource {
 }
 
 struct Sink {
-    /// Empty once [`DirectoryMachine::make_way`] has installed or dropped the snapshot.
-    writer: Arc<Mutex<Option<SnapshotWriter>>>,
+    transfer: Arc<Mutex<Transfer>>,
     changing: Arc<Mutex<()>>,
     directory: Directory,
     applied: Arc<Mutex<Applied>>,
@@ -404,15 +426,14 @@ struct Sink {
 
 impl SnapshotSink for Sink {
     fn chunk(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
-        let mut writer = self.writer.lock();
-        writer.as_mut().ok_or_else(|| MachineError::new(FETCHING))?.chunk(bytes).map_err(failed("snapshot"))
+        let mut transfer = self.transfer.lock();
+        transfer.writer.as_mut().ok_or_else(|| MachineError::new(BUSY))?.chunk(bytes).map_err(failed("snapshot"))
     }
 
     fn finish(self: Box<Self>) -> Result<(), MachineError> {
         let _changing = self.changing.lock();
-        self.writer.lock().take().map_or(Ok(()), SnapshotWriter::finish).map_err(failed("snapshot"))?;
-        let applied = self.directory.applied().map_err(failed("snapshot"))?;
-        *self.applied.lock() = applied_to_raft(applied);
+        let applied = self.transfer.lock().install(&self.directory)?;
+        *self.applied.lock() = applied;
         Ok(())
     }
 }

@@ -125,7 +125,7 @@ fn a_corrupt_index_page_fails_only_the_transfer_of_a_snapshot() {
 #[test]
 fn a_repair_does_not_wait_for_the_snapshot_of_the_leader() {
     for state in ["complete", "partial", "old"] {
-        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
         folders.iter().for_each(|folder| fill(folder.path()));
         let (source, leader) = open(folders[0].path());
         let old = snapshot(&source);
@@ -149,10 +149,17 @@ fn a_repair_does_not_wait_for_the_snapshot_of_the_leader() {
         sink.chunk(received).unwrap();
         run(&machine, &command);
         directory.view().locate("cn=b,o=example", &Identity::Admin).unwrap();
+        assert!(machine.begin_install().is_err(), "{state}");
         if state == "complete" {
+            // Another repair may come before Raft's turn.
+            let (later, ahead) = open(folders[2].path());
+            run(&ahead, &command);
+            run(&ahead, &command);
+            FetchFrom(later).fetch(&directory, 0, Sources::Any(&[])).unwrap();
             sink.finish().unwrap();
         } else {
             assert!(sink.chunk(last).is_err(), "{state}");
+            drop(sink);
         }
         assert_eq!(machine.applied(), leader.applied(), "{state}");
         assert!(!machine.is_incomplete() && machine.begin_install().is_ok(), "{state}");
