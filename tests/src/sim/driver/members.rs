@@ -101,6 +101,11 @@ impl Driver {
         self.crash(n, down_us);
         self.history.note(n, format_args!("moves"));
         self.nodes[n].ports.lock()[n] += 1;
+        self.list_all();
+    }
+
+    /// Lists all nodes in each configuration, which takes effect at the node's next start.
+    fn list_all(&mut self) {
         self.is_outdated.fill(true);
         self.nodes.iter().for_each(|node| node.lists_all.store(true, Ordering::Relaxed));
     }
@@ -116,8 +121,14 @@ impl Driver {
     }
 
     /// Restarts the nodes whose configuration is outdated, unless a leader has recorded the moves.
+    /// Once all founders were removed, a list of only their names leads to no member.
     pub(super) fn reconfigure(&mut self) {
-        if (0..self.nodes.len()).any(|n| self.is_moving(n)) {
+        let (founders, others) = self.nodes.split_at(self.nodes[0].founders);
+        let lack_peers = !others.is_empty() && founders.iter().all(|node| node.removed.load(Ordering::Relaxed));
+        if lack_peers {
+            self.list_all();
+        }
+        if lack_peers || (0..self.nodes.len()).any(|n| self.is_moving(n)) {
             for n in 0..self.nodes.len() {
                 if self.is_outdated[n] {
                     self.crash(n, 100 * MS);
