@@ -97,6 +97,7 @@ fn an_abandoned_install_leaves_no_file_behind() {
     writer.chunk(&chunks(&source().directory, 1 << 16)[0]).unwrap();
     let incoming = target.folder.path().join("store.incoming");
     assert!(incoming.exists());
+    assert!(matches!(target.directory.begin_install(), Err(DirectoryError::Installing)));
     drop(writer);
     assert!(!incoming.exists());
     drop(target.directory.begin_install().unwrap());
