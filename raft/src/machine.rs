@@ -57,6 +57,13 @@ pub struct Applied {
     pub membership: Option<MembershipRecord>,
 }
 
+impl Applied {
+    /// Returns the index of the first entry that the state lacks.
+    pub fn next_index(&self) -> u64 {
+        self.position.map_or(0, |position| position.index + 1)
+    }
+}
+
 /// The content of a committed entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {

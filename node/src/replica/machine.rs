@@ -144,7 +144,7 @@ impl DirectoryMachine {
     /// an empty reply.
     fn apply_all(&self, entries: &[LogEntry]) -> Result<Vec<Bytes>, MachineError> {
         if let Some(from) = self.fetcher.wanted()
-            && !self.make_way(self.applied().position.map_or(0, |applied| applied.index + 1))?
+            && !self.make_way(self.applied().next_index())?
         {
             self.fetch(self.applied_index(), Sources::Only(&from))?;
         }

@@ -56,7 +56,7 @@ fn entry(index: u64, body: Body) -> Committed {
 }
 
 fn run(machine: &DirectoryMachine, command: &Command) {
-    let index = machine.applied().position.map_or(0, |position| position.index + 1);
+    let index = machine.applied().next_index();
     let stamp = Stamp { time_us: 1_750_000_000_000_000 + index, random: [index as u8; 16] };
     machine.apply(vec![entry(index, Body::Command { stamp, payload: command.to_payload().unwrap() })]).unwrap();
 }

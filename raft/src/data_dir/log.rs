@@ -78,14 +78,14 @@ pub(crate) async fn reconcile_log(
     machine: &dyn Machine,
     me: u64,
 ) -> Result<(), StartError> {
-    let applied = machine.applied().position;
-    let first = applied.as_ref().map_or(0, |position| position.index + 1);
+    let applied = machine.applied();
+    let first = applied.next_index();
     if let (Some(purged), _) = log.range()
         && purged.index >= first
     {
         return Err(StartError::Gap { first, last: purged.index });
     }
-    let Some(applied) = applied else { return Ok(()) };
+    let Some(applied) = applied.position else { return Ok(()) };
     log.reconcile(log_id(&applied), me).await.map_err(|source| StartError::Io { path: log_path(options), source })
 }
 

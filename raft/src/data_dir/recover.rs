@@ -98,7 +98,7 @@ pub async fn apply_whole_log(
     };
     let Some(remains) = log_remains(options)? else { return Err(cause) };
     check_owner(remains.identity())?;
-    let first = next_index(&*machine);
+    let first = machine.applied().next_index();
     if remains.first_index() > first {
         return Err(StartError::Gap { first, last: remains.first_index() - 1 });
     }
@@ -109,15 +109,11 @@ pub async fn apply_whole_log(
     }
 }
 
-fn next_index(machine: &dyn Machine) -> u64 {
-    machine.applied().position.map_or(0, |position| position.index + 1)
-}
-
 async fn apply_log(options: &Options, machine: Arc<dyn Machine>, salvaged: Salvaged) -> Result<Loss, StartError> {
     let Salvaged { log, identity, marked } = salvaged;
     reconcile_log(options, &log, &*machine, identity.node_id).await?;
     let failed = StartError::Core;
-    let mut next = next_index(&*machine);
+    let mut next = machine.applied().next_index();
     loop {
         let entries = log.read_some(next, u64::MAX, BATCH_BYTES).await.map_err(|error| failed(error.to_string()))?;
         let Some(last) = entries.last().map(|entry| entry.log_id.index) else { break };
@@ -134,7 +130,7 @@ async fn apply_log(options: &Options, machine: Arc<dyn Machine>, salvaged: Salva
 fn apply_remains(remains: &Remains, machine: &dyn Machine) -> io::Result<u64> {
     let applied = machine.applied().position.as_ref().map(log_id);
     let known = remains.read(applied, BATCH_BYTES, |batch| apply(machine, batch).map_err(io::Error::other))?;
-    Ok(known.saturating_sub(next_index(machine)))
+    Ok(known.saturating_sub(machine.applied().next_index()))
 }
 
 /// Applies all entries before the first one that fails, although a batch fails as a whole.

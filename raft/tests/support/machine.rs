@@ -87,7 +87,7 @@ impl Machine for MemoryMachine {
         let mut replies = Vec::new();
         for entry in entries {
             let newest = &mut state.newest;
-            let next = newest.applied.position.map_or(0, |p| p.index + 1);
+            let next = newest.applied.next_index();
             assert!(self.sparse || entry.position.index == next, "entries come in order, each once");
             newest.applied.position = Some(entry.position);
             replies.push(match entry.body {
