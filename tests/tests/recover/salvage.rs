@@ -256,6 +256,39 @@ fn a_newer_or_foreign_backup_or_an_empty_store_yields_no_export() {
 }
 
 #[test]
+fn a_later_backup_is_refused_although_its_log_is_shorter() {
+    let mut cluster = survivor();
+    let path = |name| cluster.path().join(name);
+    let (fork, longer, backup) = (path("fork"), path("longer"), path("backup").display().to_string());
+    copy(&cluster.nodes[0].data(), &fork);
+    let write = |cluster: &mut ProcessCluster, count| {
+        cluster.nodes[0].start();
+        cluster.wait_ready(patience());
+        let mut client = Client::admin(cluster.nodes[0].ldap).unwrap();
+        (0..count).for_each(|n| drop(client.add_person(SUFFIX, &format!("later{n}")).unwrap().ok()));
+    };
+    let replace = |node: &mut Node, with| {
+        node.wipe();
+        copy(with, &node.data());
+    };
+    write(&mut cluster, 20);
+    cluster.nodes[0].kill();
+    copy(&cluster.nodes[0].data(), &longer);
+    replace(&mut cluster.nodes[0], &fork);
+    write(&mut cluster, 1);
+    let node = &mut cluster.nodes[0];
+    node.admin_ok(&["backup", &backup]);
+    node.kill();
+    replace(node, &longer);
+    let output = salvage(node, &["--backup", &backup]).0;
+    fails(&output, "the backup is newer");
+    let report = text(&output);
+    let indexes = report.split_once("(log index ").unwrap().1.split_once(')').unwrap().0;
+    let indexes: Vec<u64> = indexes.split(" against ").map(|index| index.parse().unwrap()).collect();
+    assert!(indexes[0] < indexes[1], "{report}");
+}
+
+#[test]
 fn a_deleted_store_is_reported_while_it_can_still_be_saved() {
     let mut cluster = loaded(small(), &people(IN_STORE));
     let node = &mut cluster.nodes[0];
