@@ -61,7 +61,8 @@ fn u45_a_mirror_changes_only_what_differs_and_only_in_its_subtrees() {
     let plan = mirror(node, &after, &["--dry-run"]);
     succeeds(&plan, "1 to add, 1 to replace, 1 to rename, 1 to delete, 2 unchanged");
     succeeds(&plan, &format!("would delete {}", below("gone")));
-    fails(&mirror(node, &after.replace("7@x", "5@x"), &[]), "mail is unique");
+    let taken = format!("mail is unique, and another entry has this value: {}, which is outside", dn("outside"));
+    fails(&mirror(node, &after.replace("7@x", "5@x"), &[]), &taken);
     fails(&mirror(node, &(after.clone() + &account("child", &below("gone"), 8, 8)), &[]), "would be deleted");
     assert_eq!(node.admin_ok(&["dump"]), dump);
 

@@ -89,8 +89,13 @@ impl Mirror {
         })?;
         // Only an entry outside the covered subtrees keeps a value that the input assigns.
         rivals.retain(|_, Item { add, line, id, attribute }| {
-            if id.is_some_and(|id| !mirror.covered.contains(id)) {
-                let error = unique::taken(AttrId(attribute), target.view()?.schema());
+            if let Some(id) = id.filter(|id| !mirror.covered.contains(*id)) {
+                let view = target.view()?;
+                let mut error = unique::taken(AttrId(attribute), view.schema());
+                // Only the administrator runs a mirror, so no entry is hidden.
+                if let Some(holder) = dit::dn_text(view.store(), id)? {
+                    error.diagnostic += &format!(": {holder}, which is outside the mirrored subtrees");
+                }
                 target.reject(Problem { line, dn: add.dn, error })?;
             }
             Ok(false)
