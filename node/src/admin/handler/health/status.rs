@@ -126,6 +126,10 @@ fn split(status: &StatusReply) -> Option<HealthFinding> {
 }
 
 fn members(status: &StatusReply) -> HealthFinding {
+    // The finding about the leader reports this as critical.
+    if status.cluster_id.is_empty() && status.nodes.len() == 1 {
+        return ok("members", "", "this node knows no members yet".to_owned());
+    }
     let away: Vec<&str> = status.nodes.iter().filter(|node| !node.reachable).map(|node| node.name.as_str()).collect();
     if away.is_empty() {
         let advice = bindery_ctl::member::even_voters(status.nodes.iter().filter(|node| node.voter).count());
@@ -442,6 +446,15 @@ mod tests {
             findings.into_iter().map(|(.., level)| level).collect::<Vec<_>>()
         };
         assert_eq!((levels(1), levels(2)), (vec![HealthLevel::Warning], vec![HealthLevel::Critical; 2]));
+    }
+
+    #[test]
+    fn a_node_that_waits_to_join_does_not_claim_that_all_members_answer() {
+        let alone = StatusReply { nodes: vec![node("a")], ..healthy() };
+        assert_eq!(members(&alone).what, "all 1 nodes answer");
+        let waiting = StatusReply { cluster_id: String::new(), leader: String::new(), ..alone };
+        assert_eq!(members(&waiting).what, "this node knows no members yet");
+        assert_eq!(leader(&waiting).level(), HealthLevel::Critical);
     }
 
     #[test]
