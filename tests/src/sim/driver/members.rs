@@ -30,6 +30,11 @@ impl Driver {
     /// Sends the request for a removal. Unless it `bars` the name, the node may rejoin on its own.
     pub(super) fn remove(&mut self, n: usize, via: usize, bars: bool) {
         self.nodes[n].removed.store(true, Ordering::Relaxed);
+        // Without any founder, a list of only their names leads to no member. The last to leave
+        // reads the new list when it returns, so nobody needs a restart that could hide a fault.
+        if self.nodes.iter().take(self.nodes[n].founders).all(|node| node.removed.load(Ordering::Relaxed)) {
+            self.nodes.iter().for_each(|node| node.lists_all.store(true, Ordering::Relaxed));
+        }
         self.degraded[n] = true;
         self.leaving_until_us[n] = self.now_us + REMOVAL_US;
         let name = self.nodes[n].name().to_owned();
@@ -121,14 +126,8 @@ impl Driver {
     }
 
     /// Restarts the nodes whose configuration is outdated, unless a leader has recorded the moves.
-    /// Once all founders were removed, a list of only their names leads to no member.
     pub(super) fn reconfigure(&mut self) {
-        let (founders, others) = self.nodes.split_at(self.nodes[0].founders);
-        let lack_peers = !others.is_empty() && founders.iter().all(|node| node.removed.load(Ordering::Relaxed));
-        if lack_peers {
-            self.list_all();
-        }
-        if lack_peers || (0..self.nodes.len()).any(|n| self.is_moving(n)) {
+        if (0..self.nodes.len()).any(|n| self.is_moving(n)) {
             for n in 0..self.nodes.len() {
                 if self.is_outdated[n] {
                     self.crash(n, 100 * MS);
