@@ -42,6 +42,32 @@ fn a_rate_of_refusals_comes_with_a_warning() {
     assert_eq!(outcome["refused"], outcome["operations"]);
 }
 
+#[test]
+fn figures_that_would_mislead_come_with_a_warning() {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let (node, people) = (&cluster.nodes[0], cluster.path().join("people.ldif"));
+    peons::people(100, &people);
+    node.admin_ok(&["load", people.to_str().expect("UTF-8")]);
+    let warnings = |arguments: &str| {
+        let common = ["--connections", "1", "--seconds", "1", "--url", &node.ldap.to_string()];
+        let output = Command::new(binary()).arg("bench").args(arguments.split(' ')).args(common).output();
+        let output = output.expect("bindery runs");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    for (arguments, warning) in [
+        ("auth --people 101", "check --people"),
+        ("read --people 101", "check --people"),
+        ("search --people 100 --rate 10000000", "--rate was not reached"),
+        ("search --people 100 --of bind", "only to \"bench curve\""),
+        ("search --people 100 --save unused", "only to \"bench curve\""),
+    ] {
+        let printed = warnings(arguments);
+        assert!(printed.contains(warning) && printed.lines().count() == 1, "{arguments}: {printed}");
+    }
+    assert_eq!(warnings("auth --people 100 --rate 1"), "");
+}
+
 /// Each stall catches only one request in flight, but half of all requests fall due during stalls.
 #[test]
 fn a_stall_counts_for_all_requests_that_fall_due_during_it() {

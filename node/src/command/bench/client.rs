@@ -29,7 +29,7 @@ pub enum BenchError {
         #[source]
         source: io::Error,
     },
-    #[error("the connection was lost: {0}")]
+    #[error("the connection was lost: {0}; the server may have stopped or reached its connection limit, see its log")]
     Io(#[from] io::Error),
     #[error("bind as {user} failed with result {code} {diagnostic}; check --user and --password-file")]
     Bind {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bindery_ctl::output;
 use bindery_wire::client::Response;
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
@@ -24,6 +25,10 @@ const NAMES_MAX: u32 = 20_000;
 const NAMES_BATCH: usize = 128;
 /// The responses that a connection collects before it locks the [`Outcome`].
 const COLLECTED_MAX: usize = 32;
+/// Opening the connections is worth a note once it takes this long.
+const SLOW_START: Duration = Duration::from_secs(3);
+/// A measurement that sends a smaller share of `--rate` has missed it.
+const RATE_SHARE_MIN: f64 = 0.9;
 
 /// The results of a measurement.
 #[derive(Debug, Default)]
@@ -40,16 +45,25 @@ pub struct Outcome {
     pub latency: Histogram,
     /// The time from the first request to the last response.
     pub elapsed: Duration,
+    /// Whether some people were missing when their DNs were looked up.
+    lacks_people: bool,
 }
 
 impl Outcome {
-    /// Returns the reasons why the rate may flatter the server.
+    /// Returns the reasons why the figures may mislead.
     pub fn doubts(&self, plan: &Plan) -> impl Iterator<Item = String> {
-        let unfound = (plan.kind == Kind::Search && self.entries + self.refused < self.done).then(|| {
+        let has_misses = plan.kind == Kind::Search && self.entries + self.refused < self.done;
+        let unfound = (has_misses || self.lacks_people).then(|| {
             "some searches found nobody: load the output of tests/tools/peons.py, and check --people".to_owned()
         });
         let refused = self.first_refusal.as_ref().map(|first| format!("the rate includes refused requests: {first}"));
-        unfound.into_iter().chain(refused)
+        // Requests leave in groups, and the last group may not have been due yet.
+        let sent = self.done * u64::from(plan.kind.requests()) + u64::from(plan.outstanding) + 1;
+        let is_missed = |rate: &u32| (sent as f64) < RATE_SHARE_MIN * f64::from(*rate) * plan.duration.as_secs_f64();
+        let behind = plan.rate_per_s.filter(is_missed).map(|_| {
+            "--rate was not reached, so the latencies are mostly backlog: lower it, or add --connections".to_owned()
+        });
+        unfound.into_iter().chain(refused).chain(behind)
     }
 }
 
@@ -104,7 +118,12 @@ type People = Arc<Vec<(u32, String)>>;
 /// Opens the missing connections, and returns the people that the workload needs.
 async fn prepare(plan: &Plan, clients: &mut Vec<Client>) -> Result<People, BenchError> {
     let people = Arc::new(if plan.kind.needs_names() { names(plan).await? } else { Vec::new() });
+    let mut note_at = Some(Instant::now() + SLOW_START);
     for number in clients.len()..plan.connections as usize {
+        if note_at.take_if(|at| *at <= Instant::now()).is_some() {
+            let all = plan.connections;
+            output::note(&format!("{number} of {all} connections are open; a --user with a faster hash binds sooner"));
+        }
         let server = &plan.servers[number % plan.servers.len()];
         let mut client = Client::connect(server).await?;
         client.bind(&plan.user, &plan.password).await?;
@@ -137,6 +156,7 @@ async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: 
     }
     let mut total = std::mem::take(&mut *total.lock());
     total.elapsed = began.elapsed();
+    total.lacks_people = plan.kind.needs_names() && people.len() < sample(plan).count();
     total.done /= u64::from(plan.kind.requests());
     Ok(total)
 }
@@ -202,12 +222,16 @@ async fn drive(
     }
 }
 
-/// Looks up the DNs of an evenly spaced sample of the people.
+/// Returns the numbers of an evenly spaced sample of the people.
+fn sample(plan: &Plan) -> impl Iterator<Item = u32> {
+    (0..plan.people).step_by(plan.people.div_ceil(NAMES_MAX).max(1) as usize)
+}
+
+/// Looks up the DNs of the [`sample`].
 async fn names(plan: &Plan) -> Result<Vec<(u32, String)>, BenchError> {
     let mut client = Client::connect(&plan.servers[0]).await?;
     client.bind(&plan.user, &plan.password).await?;
-    let step = plan.people.div_ceil(NAMES_MAX).max(1);
-    let numbers: Vec<u32> = (0..plan.people).step_by(step as usize).collect();
+    let numbers: Vec<u32> = sample(plan).collect();
     let mut found = Vec::with_capacity(numbers.len());
     for batch in numbers.chunks(NAMES_BATCH) {
         for (id, number) in (2..).zip(batch) {
