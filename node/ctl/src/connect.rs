@@ -455,6 +455,9 @@ fn check_address(address: &str) -> Result<(), String> {
             "for a socket, pass its folder with --data".to_owned()
         }
         Some((scheme, _)) => format!("omit \"{scheme}://\" (--ca turns on TLS)"),
+        None if address.starts_with(':') && !address.starts_with("::") || address.parse::<u16>().is_ok() => {
+            "the host is missing".to_owned()
+        }
         None if !address.contains(':') || address.ends_with([':', ']']) => "the port is missing".to_owned(),
         None => return Ok(()),
     };

@@ -89,6 +89,7 @@ fn u118_a_wrong_endpoint_or_login_is_explained() {
         (node.url(), "not an LDAP URL"),
         (format!("http://{}", node.grpc), "omit \"http://\""),
         (node.grpc.ip().to_string(), "the port is missing"),
+        (node.grpc.port().to_string(), "the host is missing"),
         (node.data().join("admin.sock").display().to_string(), "pass its folder with --data"),
     ] {
         fails(&bindery(&["status", "--endpoint", &endpoint]).output().unwrap(), advice);
