@@ -28,10 +28,18 @@ pub(super) struct SledDirectory {
     file: File,
 }
 
+/// sled's own text for corruption shows only its internal types.
+fn describe(error: &sled::Error) -> String {
+    match error {
+        sled::Error::Corruption { .. } => "the sled database is corrupt".to_owned(),
+        other => other.to_string(),
+    }
+}
+
 pub(super) fn io_error(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(error) => error,
-        other => io::Error::other(other.to_string()),
+        other => io::Error::other(describe(&other)),
     }
 }
 
@@ -70,7 +78,7 @@ impl SledDirectory {
         };
         let db = opened.map_err(|e| match e {
             sled::Error::Io(e) => LogError::io(path, e),
-            other => LogError::damaged(path, other.to_string()),
+            other => LogError::damaged(path, describe(&other)),
         })?;
         let file = File::open(path.join("db")).map_err(fail)?;
         let directory = SledDirectory { db, file };
