@@ -150,6 +150,9 @@ pub const BARRIER_RETRY: Duration = Duration::from_millis(50);
 
 /// For this long after startup, a read waits for the node to catch up instead of being refused.
 pub const CATCH_UP_WAIT: Duration = Duration::from_secs(4);
+/// For this long after startup, a `prefer` read on a lagging node waits up to [`CATCH_UP_WAIT`]
+/// more. A node that lags for longer has a slow link, and must not delay every login.
+pub const SETTLING: Duration = Duration::from_secs(60);
 
 /// The maximum read rate of the scrub, which verifies all pages in the background. It is a light
 /// load for any disk, and covers a million user entries in two minutes.

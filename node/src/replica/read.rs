@@ -1,10 +1,10 @@
 //! Implements the read levels, which determine how recent a view must be to answer a request.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bindery_directory::{Directory, ReadLevel, ReadView};
-use bindery_raft::{BarrierError, ClockStatus, Cluster, ProposeError};
+use bindery_raft::{BarrierError, ClockStatus, Cluster, ProposeError, Role};
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
@@ -35,6 +35,8 @@ struct State {
     cut_off: Mutex<Option<Instant>>,
     /// The number of `prefer` reads served without a barrier.
     fallbacks: AtomicU64,
+    /// Whether the node has kept up with the leader since its start, or has waited in vain.
+    has_settled: AtomicBool,
 }
 
 impl Reads {
@@ -179,12 +181,31 @@ impl Reads {
             Ok(view) => return Ok(Some(view)),
             Err(since) => since,
         };
+        if let Some(view) = self.catch_up().await? {
+            return Ok(Some(view));
+        }
         if let Some(max_age_s) = self.too_old(since) {
             let why = format!("none for {} s, and reads.prefer_max_age is {max_age_s}", since.elapsed().as_secs());
             return Err(BarrierError::NoQuorum { why });
         }
         self.state.fallbacks.fetch_add(1, Ordering::Relaxed);
         Ok(None)
+    }
+
+    /// Waits longer for a confirmed view after a start. A node that hears a leader then has a
+    /// quorum, and merely lacks the writes that arrived while it caught up.
+    async fn catch_up(&self) -> Result<Option<ReadView>, BarrierError> {
+        if self.state.has_settled.load(Ordering::Relaxed) || self.started.elapsed() >= limits::SETTLING {
+            return Ok(None);
+        }
+        self.require_fresh().await?;
+        let status = self.cluster.status();
+        if status.leader.is_none() || status.role == Role::Leader {
+            return Ok(None);
+        }
+        let view = tokio::time::timeout(limits::CATCH_UP_WAIT, self.strict()).await.ok().and_then(Result::ok);
+        self.state.has_settled.fetch_or(view.is_none(), Ordering::Relaxed);
+        Ok(view)
     }
 
     /// Returns a view with every write that was acknowledged, or seen by a confirmed read, before
@@ -204,7 +225,12 @@ impl Reads {
         if let Some(since) = self.quorum_lost_at() {
             return Err(since);
         }
-        self.newest(self.prefer_timeout()).await.map_err(|_| self.mark_quorum_lost())
+        let view = self.newest(self.prefer_timeout()).await.map_err(|_| self.mark_quorum_lost())?;
+        // A store on every read would move this cache line between the cores.
+        if !self.state.has_settled.load(Ordering::Relaxed) {
+            self.state.has_settled.store(true, Ordering::Relaxed);
+        }
+        Ok(view)
     }
 
     /// Records the loss of the quorum, so that `prefer` reads stop waiting. Returns when it was
@@ -234,7 +260,9 @@ impl Reads {
         loop {
             if !is_logged && self.is_cut_off() {
                 is_logged = true;
-                tracing::warn!("this node cannot confirm reads with the leader; check the other nodes and the network");
+                tracing::warn!(
+                    "this node cannot confirm reads with the leader; unless it is catching up, check the other nodes and the network"
+                );
             }
             // Keep attempts short, so that none still waits for a dead leader long after the next
             // election.

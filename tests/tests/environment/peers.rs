@@ -74,6 +74,24 @@ fn a_distant_follower_waits_for_the_leader_before_it_reads() {
 }
 
 #[test]
+fn a_restarted_follower_that_is_still_catching_up_accepts_no_old_password() {
+    let (mut cluster, proxies) = proxied("");
+    let at = cluster.leader();
+    let behind = (at + 1) % 3;
+    let mut admin = Client::admin(cluster.nodes[at].ldap).unwrap();
+    cluster.nodes[behind].kill();
+    write_kib(&cluster.nodes[at], 1);
+    cluster.nodes[behind].start();
+    let follower = &cluster.nodes[behind];
+    eventually(follower, |follower| answers(follower, "/ready", 200, ""));
+    proxies[behind].throttle(Some(128 << 10));
+    let photo = noise(&mut Rng::new(1), 96 << 10);
+    admin.modify(&dn("u0"), &[(Replace, "jpegPhoto", &[&photo]), (Replace, "userPassword", &[])]).unwrap().ok();
+    assert_eq!(Client::connect(follower.ldap).unwrap().bind(&dn("u0"), "secret").unwrap().code, 49);
+    assert_eq!(metric(follower, "bindery_unconfirmed_reads_total"), 0.0);
+}
+
+#[test]
 fn a_slow_follower_gets_a_snapshot_instead_of_pinning_the_log() {
     let (cluster, proxies) = proxied(SHORT_LOG);
     let at = cluster.leader();
