@@ -29,7 +29,8 @@ pub fn report(cluster: &Cluster, directory: &Directory) -> Option<String> {
     Some(match cluster.is_sole_member() {
         true => format!(
             "{damage}, and no other node has a copy: check the disk; stop the node, save the intact entries with \
-             \"bindery salvage\", and go on with \"No intact copy\" in docs/recovery.md"
+             \"bindery salvage\", and then rebuild the store or restore a backup: \"No intact copy\" in \
+             docs/recovery.md says which"
         ),
         false => {
             format!("{damage}: this node repairs it as soon as a node with an intact store answers; check the disk")
