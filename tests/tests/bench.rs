@@ -9,12 +9,19 @@ use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, binary, sig
 use rustix::process::Signal;
 use serde_json::Value;
 
+/// Starts one node that holds `count` people of the benchmark.
+fn with_people(count: usize) -> ProcessCluster {
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let people = cluster.path().join("people.ldif");
+    peons::people(count, &people);
+    cluster.nodes[0].admin_ok(&["load", people.to_str().expect("UTF-8")]);
+    cluster
+}
+
 #[test]
 fn test008_leaves_nothing_behind_and_a_rate_limits_the_requests() {
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
-    let (node, people) = (&cluster.nodes[0], cluster.path().join("people.ldif"));
-    peons::people(100, &people);
-    node.admin_ok(&["load", people.to_str().expect("UTF-8")]);
+    let cluster = with_people(100);
+    let node = &cluster.nodes[0];
     let bench = |arguments: &[&str]| -> Vec<Value> {
         let common = ["--people", "100", "--seconds", "1", "-o", "json", "--url", &node.ldap.to_string()];
         let output = Command::new(binary()).arg("bench").args(arguments).args(common).output().expect("bindery runs");
@@ -44,10 +51,8 @@ fn a_rate_of_refusals_comes_with_a_warning() {
 
 #[test]
 fn figures_that_would_mislead_come_with_a_warning() {
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
-    let (node, people) = (&cluster.nodes[0], cluster.path().join("people.ldif"));
-    peons::people(100, &people);
-    node.admin_ok(&["load", people.to_str().expect("UTF-8")]);
+    let cluster = with_people(100);
+    let node = &cluster.nodes[0];
     let warnings = |arguments: &str| {
         let common = ["--connections", "1", "--seconds", "1", "--url", &node.ldap.to_string()];
         let output = Command::new(binary()).arg("bench").args(arguments.split(' ')).args(common).output();
@@ -92,11 +97,8 @@ fn a_stall_counts_for_all_requests_that_fall_due_during_it() {
 /// at peak throughput.
 #[test]
 fn a_curve_runs_past_the_peak_or_to_the_connection_limit() {
-    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
+    let cluster = with_people(500);
     let (node, save) = (&cluster.nodes[0], cluster.path().join("curve"));
-    let people = cluster.path().join("people.ldif");
-    peons::people(500, &people);
-    node.admin_ok(&["load", people.to_str().expect("UTF-8")]);
     // Every connection binds, so pick a user with a cheap password hash.
     let found = Client::admin(node.ldap)
         .and_then(|mut client| client.search(&search(SUFFIX, "(uid=user.7)")))
