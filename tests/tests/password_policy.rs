@@ -144,6 +144,48 @@ fn wrong_passwords_on_all_nodes_at_once_lock_the_account_on_all() {
     cluster.equal_dumps();
 }
 
+#[test]
+fn attempts_during_an_election_count() {
+    let mut cluster = ProcessCluster::three();
+    let leader = cluster.leader();
+    let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
+    let mut admin = govern(&cluster.nodes[first], &[("pwdLockout", &["TRUE"]), ("pwdMaxFailure", &["2"])]);
+    add_person(&mut admin, "bob");
+    let bob = format!("uid=bob,{SUFFIX}");
+    for dn in [ADA, &bob] {
+        bind(&cluster.nodes[first], dn, "a typo").is(49);
+    }
+    // The followers must know that both failures are committed.
+    cluster.equal_dumps();
+    cluster.nodes[leader].kill();
+    std::thread::scope(|scope| {
+        let addresses = (cluster.nodes[first].ldap, cluster.nodes[second].ldap);
+        scope.spawn(move || Client::connect(addresses.0).unwrap().bind(ADA, RIGHT).unwrap().ok());
+        Client::connect(addresses.1).unwrap().bind(&bob, "a typo").unwrap().is(49);
+    });
+    cluster.nodes[leader].start();
+    cluster.wait_ready(Duration::from_secs(60));
+    assert_eq!(account(&cluster.nodes[leader], ADA)["failures"], 0);
+    assert_eq!(account(&cluster.nodes[leader], &bob)["state"], "locked");
+}
+
+#[test]
+fn a_lockout_does_not_pass_for_a_wrong_old_password() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    govern(node, &[("pwdLockout", &["TRUE"]), ("pwdMaxFailure", &["2"])]);
+    let mut ada = Client::bound(node.ldap, ADA, RIGHT).unwrap();
+    assert!(change_password(&mut ada, Some("a typo"), Some("the new one")).is(53).diagnostic.contains("not right"));
+    bind(node, ADA, "a typo").is(49);
+    // The answer must not tell a guesser which password is right.
+    for old in [RIGHT, "a typo"] {
+        let steps = [(Delete, "userPassword", &[old][..]), (Add, "userPassword", &["the new one"])];
+        for refusal in [change_password(&mut ada, Some(old), Some("the new one")), ada.modify(ADA, &steps).unwrap()] {
+            assert!(refusal.is(53).diagnostic.contains("the account is locked"));
+        }
+    }
+}
+
 /// Concurrent guesses get no more attempts than sequential ones. The right password succeeds only
 /// if it is among the first few. The order is random, so the test runs many rounds.
 #[test]

@@ -4,9 +4,9 @@
 //! A successful login that changes no state writes nothing. This leaves one gap: while the first
 //! failure is in flight, an attacker can try one more password on each other node.
 //!
-//! Logins continue without a quorum. Each node then tracks attempts in memory, and discards that
-//! state when the quorum returns. During the outage, an attacker gets the full number of attempts
-//! on each node.
+//! An attempt that counts waits for an election. If there is still no quorum, logins continue.
+//! Each node then tracks attempts in memory, and discards that state when the quorum returns.
+//! During the outage, an attacker gets the full number of attempts on each node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -103,6 +103,9 @@ impl Accounts {
 
     /// Takes about as long as recording a failure, which unknown and locked accounts skip.
     pub async fn imitate_failure(&self) {
+        if self.reads.quorum_lost_at().is_some() {
+            self.reads.outlast_election().await;
+        }
         let time = *self.failure_time.lock();
         if !time.is_zero() {
             tokio::time::sleep(time).await;
@@ -162,7 +165,11 @@ impl Accounts {
             return Ok(verdict.into());
         }
         let began = Instant::now();
-        if self.reads.reach_quorum().await.is_ok() {
+        // The time of a login is not worth a wait, because the next login records it.
+        let counts = contended || AccountState { last_success_us: before.last_success_us, ..state } != before;
+        let has_quorum =
+            if counts { self.reads.outlast_election().await } else { self.reads.reach_quorum().await.is_ok() };
+        if has_quorum {
             match self.writes.write(Command { client, ..account::prepare_tried(id, event) }).await {
                 Ok(written) => {
                     self.local.lock().remove(&id);

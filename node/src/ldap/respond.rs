@@ -139,9 +139,13 @@ impl Answer {
         answer.with_password_error(PasswordPolicyError::ChangeAfterReset)
     }
 
-    /// Refuses a password change because the old password is wrong.
-    pub fn wrong_old_password() -> Answer {
-        let answer = Answer::unwilling("the old password is not right");
+    /// Refuses a password change because the old password has not been admitted. The client may
+    /// set this password, so it may also learn of a lock.
+    pub fn wrong_old_password(verdict: &BindVerdict) -> Answer {
+        let answer = Answer::unwilling(match verdict.locked {
+            true => "the account is locked, so no old password is accepted: wait, or ask an administrator",
+            false => "the old password is not right",
+        });
         answer.with_password_error(PasswordPolicyError::MustSupplyOldPassword)
     }
 

@@ -233,6 +233,13 @@ impl Reads {
         Ok(view)
     }
 
+    /// Returns whether there is a quorum, after waiting for an election that may be under way.
+    pub async fn outlast_election(&self) -> bool {
+        let Err(since) = self.reach_quorum().await else { return true };
+        !self.is_cut_off()
+            && matches!(tokio::time::timeout_at(since + limits::CUT_OFF_AFTER, self.strict()).await, Ok(Ok(_)))
+    }
+
     /// Records the loss of the quorum, so that `prefer` reads stop waiting. Returns when it was
     /// lost.
     fn mark_quorum_lost(&self) -> Instant {

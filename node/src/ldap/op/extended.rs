@@ -129,7 +129,7 @@ async fn change_password(
         )
         .await?;
         if !verdict.admitted {
-            return Err(Answer::wrong_old_password());
+            return Err(Answer::wrong_old_password(&verdict));
         }
         verified = view.password_hashes_at(&name)?;
     }

@@ -336,12 +336,13 @@ async fn stored_old(
     target: &BindTarget,
     clear: &[u8],
 ) -> Result<Vec<Vec<u8>>, Answer> {
-    if connection.identity != Identity::Admin
-        && !try_password(connection, name, Some(target), Proof::Password(clear, None), PasswordEvent::Confirmed)
-            .await?
-            .admitted
-    {
-        return Err(if target.account.is_some() { Answer::wrong_old_password() } else { no_such_password().into() });
+    if connection.identity != Identity::Admin {
+        let proof = Proof::Password(clear, None);
+        let verdict = try_password(connection, name, Some(target), proof, PasswordEvent::Confirmed).await?;
+        if !verdict.admitted {
+            let has_account = target.account.is_some();
+            return Err(if has_account { Answer::wrong_old_password(&verdict) } else { no_such_password().into() });
+        }
     }
     let mut matching = Vec::new();
     for value in &target.passwords {
