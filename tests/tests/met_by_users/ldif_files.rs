@@ -103,7 +103,14 @@ async fn u29_file_urls_are_read_for_bootstrap_files_and_by_the_client_but_not_fo
     eventually(node, |node| node.output().contains("is loaded"));
     load(node, &entry("b"));
     fails(&try_load(node, entry("c") + "nonsense\n", &[]), "input.ldif:5:");
-    fails(&try_load(node, entry("c").replace("%20", ""), &[]), "input.ldif: line 3: ");
+    // A missing file is an error of its record only.
+    let missing = entry("c").replace("%20", "%0A") + "\n" + &entry("d").replace("%20", "") + "\n";
+    let checked = try_load(node, &missing, &["--dry-run"]);
+    for said in ["input.ldif:3:", "input.ldif:8:", &dn("d"), "cannot read \"/", "No such file"] {
+        fails(&checked, said);
+    }
+    try_load(node, missing + &person("e", HASH), &["--continue-on-error"]);
+    assert_eq!(found(node, "(|(uid=c)(uid=d)(uid=e))"), Some(1));
 
     use load_request::Message::{Begin, Data, End};
     let messages = [Begin(LoadBegin::default()), Data(entry("c").into()), End(LoadEnd {})];
@@ -188,6 +195,41 @@ fn u33_a_trailing_space_is_named_with_its_line() {
     let output = try_load(&cluster.nodes[0], account("uidNumber: 1000 \n"), &[]);
     fails(&output, "input.ldif:7:");
     fails(&output, "uidNumber ends with a space");
+}
+
+#[test]
+fn common_mistakes_get_advice_in_both_kinds_of_load() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let record = |name: &str, line: &str| format!("dn: cn={name},{SUFFIX}\nobjectClass: person\nsn: x\n{line}\n\n");
+    let mistakes = [
+        (record("Smith, John", "sn: y"), "needs a backslash"),
+        (record("a", "nsUniqueId: 1"), "bindery schema add"),
+        (record("b", "telephoneNumber: 555 #12"), "use only letters, digits"),
+        (record("c", "telephoneNumber: 555\u{2013}12"), "(U+2013)"),
+    ];
+    for before in [TOP, ""] {
+        for (mistake, advice) in &mistakes {
+            fails(&try_load(node, format!("{before}{mistake}"), &[]), advice);
+        }
+        if !before.is_empty() {
+            load(node, before);
+        }
+    }
+}
+
+#[test]
+fn both_kinds_of_load_warn_about_options_that_clients_cannot_write() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let group = |name: &str, line: &str| {
+        format!("dn: cn={name},{SUFFIX}\nobjectClass: groupOfNames\nmember: {SUFFIX}\n{line}: {}\n", dn("a"))
+    };
+    has(&load(node, &(TOP.to_owned() + &group("a", "member;Range=0-1499"))), "1 value with \";range=\"");
+    has(&load(node, &group("b", "description;phonetic")), "unknown option \";phonetic\" (first in line 4)");
+    assert!(!load(node, &group("c", "description;LANG-de;x-own")).contains("warning"));
+    node.admin_ok(&["config", "set", "attributes.options", "phonetic"]);
+    assert!(!load(node, &group("d", "description;phonetic")).contains("warning"));
 }
 
 #[test]

@@ -106,7 +106,7 @@ impl Settings {
     }
 
     /// Returns whether clients can store values under an attribute option.
-    pub(crate) fn allows_option(&self, option: &str) -> bool {
+    pub fn allows_option(&self, option: &str) -> bool {
         let allowed = self.effective(ATTRIBUTE_OPTIONS);
         // slapd also takes a word like `range=` as a prefix.
         let covers = |word: &str| covers_option(word, option) || word.ends_with('=') && option.starts_with(word);

@@ -65,6 +65,8 @@ pub enum LdifErrorKind {
         "a value from a URL (\":<\") is not accepted, except for file:///PATH in \"bindery load\"; put the value itself into the file"
     )]
     UrlRefused,
+    #[error("cannot read {0}")]
+    UnreadableFile(String),
     #[error("LDIF version {0:?} is not supported; use version 1")]
     UnknownVersion(String),
     #[error("the entry has no attributes")]

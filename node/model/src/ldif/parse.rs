@@ -335,7 +335,7 @@ fn description(number: u64, text: &[u8]) -> Result<&str, LdifError> {
 fn value(number: u64, spec: &[u8]) -> Result<Cow<'_, [u8]>, LdifError> {
     match spec {
         [b':', encoded @ ..] => decode_base64(number, encoded).map(Cow::Owned),
-        [b'<', ..] => Err(LdifError::new(number, LdifErrorKind::UrlRefused)),
+        [b'<', url @ ..] => Err(LdifError::new(number, refused_url(url))),
         // Dumps of the first release write a value that begins with a tab this way.
         [b' ', b'\t', ..] => Ok(Cow::Borrowed(&spec[1..])),
         _ => {
@@ -343,6 +343,19 @@ fn value(number: u64, spec: &[u8]) -> Result<Cow<'_, [u8]>, LdifError> {
             let start = spec.iter().position(|byte| !matches!(byte, b' ' | b'\t')).unwrap_or(spec.len());
             Ok(Cow::Borrowed(&spec[start..]))
         }
+    }
+}
+
+/// `bindery load` replaces the URL of a file with its content, or else with the reason.
+#[cold]
+fn refused_url(url: &[u8]) -> LdifErrorKind {
+    /// Enough for a long path and an error of the system.
+    const REASON_BYTES_MAX: usize = 1024;
+    match url.strip_prefix(b" unreadable:") {
+        Some(why) => {
+            LdifErrorKind::UnreadableFile(String::from_utf8_lossy(&why[..why.len().min(REASON_BYTES_MAX)]).into())
+        }
+        None => LdifErrorKind::UrlRefused,
     }
 }
 

@@ -8,7 +8,7 @@ use bindery_directory::{ReadView, Walk};
 use bindery_proto::admin::LoadSummary;
 use parking_lot::Mutex;
 
-/// The input chooses the names of schemes, so the number of different remarks needs a limit.
+/// The input chooses the names of schemes and options, so the number of remarks needs a limit.
 const REMARKS_MAX: usize = 32;
 /// A smaller load takes about a second on either path.
 const SLOW_ENTRIES_MIN: u64 = 1_000;
@@ -24,6 +24,10 @@ pub enum Remark {
     TakenUuid,
     /// A value of this attribute would ask for a free number if a client wrote it.
     IdMagic(String),
+    /// Clients cannot write this attribute option.
+    UnknownOption(String),
+    /// An attribute has Active Directory's option `range=`.
+    PartialValues,
     /// A mirror may mistake who a record is.
     Pairing(Doubt),
 }
@@ -61,6 +65,17 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
             "warning: a load allocates no {name}, and stores ids.magic as it is in {} (first in line {line}); use \
              ldapadd or ldapmodify to get a number",
             counted(count, "entry", "entries")
+        ),
+        Remark::UnknownOption(option) => format!(
+            "warning: {} with the unknown option \";{option}\" (first in line {line}); remove it, or allow it in \
+             attributes.options and on each slapd replica, which otherwise stops there",
+            counted(count, "value", "values")
+        ),
+        Remark::PartialValues => format!(
+            "warning: {} with \";range=\" (first in line {line}); Active Directory marks a part of a long list this \
+             way, so export all parts and remove the option; changes of the plain attribute miss these values, and a \
+             slapd replica stops at them",
+            counted(count, "value", "values")
         ),
         Remark::Pairing(Doubt::OtherUuid) => format!(
             "warning: the entryUUID changes in {} (first in line {line}); a new person under an old DN inherits \

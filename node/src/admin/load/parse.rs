@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bindery_directory::IdMagic;
 use bindery_directory::command::{Add, AttributeValues};
+use bindery_directory::{IdMagic, Settings};
 use bindery_model::entry::AttributeDescription;
 use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, Record};
 use bindery_model::password::{self, MAX_CLEAR_BYTES};
@@ -17,13 +17,14 @@ use super::notes::Remark;
 use super::progress::{Counters, Problem};
 use super::rebase::Rebase;
 
-/// The input chooses the name of a scheme. Real ones are shorter than this.
-const SCHEME_CHARS_MAX: usize = 32;
+/// The input chooses the names of schemes and options. Real ones are shorter than this.
+const NAME_CHARS_MAX: usize = 32;
 
 /// Converts records to entries. Several threads can share one interpreter.
 pub struct Interpreter<'a> {
     options: Options,
     schema: Arc<Schema>,
+    settings: Arc<Settings>,
     rebase: Option<&'a Rebase>,
     counters: &'a Counters,
     id_magic: IdMagic,
@@ -35,11 +36,12 @@ impl<'a> Interpreter<'a> {
     pub fn new(
         options: Options,
         schema: Arc<Schema>,
+        settings: Arc<Settings>,
         id_magic: IdMagic,
         rebase: Option<&'a Rebase>,
         counters: &'a Counters,
     ) -> Interpreter<'a> {
-        Interpreter { options, schema, rebase, counters, id_magic, clear_seen: AtomicU64::new(0) }
+        Interpreter { options, schema, settings, rebase, counters, id_magic, clear_seen: AtomicU64::new(0) }
     }
 
     /// Converts a record to an entry, and locates its cleartext passwords.
@@ -116,6 +118,9 @@ impl<'a> Interpreter<'a> {
             if let Some(name) = self.id_magic.asked_by(line.description, &line.value, &self.schema) {
                 self.counters.remarks.add(Remark::IdMagic(name.to_owned()), line.line);
             }
+            if line.description.bytes().any(|byte| byte == b';') {
+                self.note_unknown_options(line);
+            }
             if !names(line.description, USER_PASSWORD) {
                 continue;
             }
@@ -127,7 +132,7 @@ impl<'a> Interpreter<'a> {
                 }
                 clear.push(at);
             } else if password::defect(&line.value).is_some() {
-                let scheme = password::scheme_of(&line.value).unwrap_or_default().chars().take(SCHEME_CHARS_MAX);
+                let scheme = password::scheme_of(&line.value).unwrap_or_default().chars().take(NAME_CHARS_MAX);
                 self.counters
                     .remarks
                     .add(Remark::UnusablePassword(scheme.collect::<String>().to_ascii_uppercase()), line.line);
@@ -137,6 +142,18 @@ impl<'a> Interpreter<'a> {
             Counters::add(&self.counters.new_accounts, 1);
         }
         Ok(Lines { line: first_line, dn, lines, clear })
+    }
+
+    /// A load accepts any option, so that every dump can be loaded again.
+    fn note_unknown_options(&self, line: &AttributeLine<'_>) {
+        let options = line.description.split(';').skip(1).map(str::to_ascii_lowercase);
+        for option in options.filter(|option| !self.settings.allows_option(option)) {
+            let remark = match option.starts_with("range=") {
+                true => Remark::PartialValues,
+                false => Remark::UnknownOption(option.chars().take(NAME_CHARS_MAX).collect()),
+            };
+            self.counters.remarks.add(remark, line.line);
+        }
     }
 
     /// Returns whether the syntax of the line's attribute forbids `value`.
@@ -155,18 +172,23 @@ impl<'a> Interpreter<'a> {
     }
 
     /// Explains an invalid value that looks correct in an editor.
-    fn invisible_fault(&self, line: &AttributeLine<'_>) -> Option<&'static str> {
+    fn invisible_fault(&self, line: &AttributeLine<'_>) -> Option<String> {
         let value = &*line.value;
         let is_plain = value.is_ascii() && value.trim_ascii().len() == value.len();
         if is_plain || !self.forbids(line, value) {
             return None;
         }
-        match std::str::from_utf8(value) {
-            Err(_) => Some("is not UTF-8; convert the file, for example with \"iconv -f windows-1252 -t utf-8\""),
-            Ok(text) if self.forbids(line, text.trim().as_bytes()) => None,
-            Ok(text) if text.ends_with(char::is_whitespace) => Some("ends with a space or tab; remove it"),
-            Ok(_) => Some("begins with a space or tab; remove it"),
+        let Ok(text) = std::str::from_utf8(value) else {
+            return Some("is not UTF-8; convert the file, for example with \"iconv -f windows-1252 -t utf-8\"".into());
+        };
+        if !self.forbids(line, text.trim().as_bytes()) {
+            let side = if text.ends_with(char::is_whitespace) { "ends" } else { "begins" };
+            return Some(format!("{side} with a space or tab; remove it"));
         }
+        let foreign = text.chars().find(|own| !own.is_ascii())?;
+        let ascii: String = text.chars().filter(char::is_ascii).collect();
+        (!self.forbids(line, ascii.as_bytes()))
+            .then(|| format!("has the character {foreign:?} (U+{:04X}); use only ASCII", u32::from(foreign)))
     }
 
     fn allow_clear(&self, line: u64, dn: &str) -> Result<(), Fault> {

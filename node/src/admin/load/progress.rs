@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::time::Duration;
 
+use bindery_directory::{OpError, OpErrorKind};
+use bindery_model::dn::Dn;
 use bindery_proto::admin::{LoadFollower, LoadPhase, LoadProblem, LoadProgress, LoadReply, LoadSummary, load_reply};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::notes::Remarks;
+use crate::admin::convert;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -107,6 +110,23 @@ pub struct Problem {
     pub line: u64,
     pub dn: String,
     pub what: String,
+}
+
+impl Problem {
+    /// Adds advice to a refusal. Apply shares those texts, so they cannot change themselves.
+    pub fn refused(line: u64, dn: String, error: &OpError) -> Problem {
+        let advice = match error.kind {
+            OpErrorKind::InvalidDnSyntax if Dn::parse(&dn).is_err() => {
+                "; a comma or plus sign within a value needs a backslash, as in cn=Smith\\, John"
+            }
+            OpErrorKind::UndefinedAttributeType => "; correct or remove it, or define it with \"bindery schema add\"",
+            OpErrorKind::InvalidAttributeSyntax if error.diagnostic.ends_with("not printable") => {
+                "; use only letters, digits, spaces and '()+,-./:=?"
+            }
+            _ => "",
+        };
+        Problem { line, dn, what: convert::refusal_text(error) + advice }
+    }
 }
 
 /// Converts a problem to a reply for the client.

@@ -1,7 +1,8 @@
 //! Replaces `attribute:< file:///PATH` with the content of the file (RFC 2849).
 //!
 //! This happens in the client, with its user's rights. A node refuses such lines, so a remote
-//! caller cannot read the node's files. Line numbers do not change.
+//! caller cannot read the node's files. Line numbers do not change. A file that cannot be read
+//! becomes the URL `unreadable:REASON`, which the node reports as an error of that one record.
 
 use std::ffi::OsString;
 use std::io::{Cursor, Error, Read, Result};
@@ -21,24 +22,15 @@ const FILE_BYTES_MAX: u64 = 20 << 20;
 pub struct FileUrls<R> {
     input: R,
     has_ended: bool,
-    /// Input that has not been examined, the number of its first line, and whether it includes the
-    /// start of that line.
+    /// Input that has not been examined, and whether it includes the start of its first line.
     pending: Vec<u8>,
-    line: usize,
     at_line_start: bool,
     ready: Cursor<Vec<u8>>,
 }
 
 impl<R: Read> FileUrls<R> {
     pub fn new(input: R) -> FileUrls<R> {
-        FileUrls {
-            input,
-            has_ended: false,
-            pending: Vec::new(),
-            line: 1,
-            at_line_start: true,
-            ready: Cursor::default(),
-        }
+        FileUrls { input, has_ended: false, pending: Vec::new(), at_line_start: true, ready: Cursor::default() }
     }
 
     /// Returns either one line with a URL, or the text up to the next such line.
@@ -58,13 +50,12 @@ impl<R: Read> FileUrls<R> {
         let (end, replacement) = match url {
             Some((0, colon)) => {
                 let end = memchr_iter(b'\n', text).find(|end| text.get(end + 1) != Some(&b' ')).unwrap_or(text.len());
-                (end, inlined(&text[..colon], &text[colon + 2..end], self.line)?)
+                (end, inlined(&text[..colon], &text[colon + 2..end]))
             }
             Some((start, _)) => (start, None),
             None => (line_start(text.len()).unwrap_or(text.len()), None),
         };
         let taken = &text[..end];
-        self.line += memchr_iter(b'\n', taken).count();
         self.at_line_start = taken.ends_with(b"\n");
         let piece = replacement.unwrap_or_else(|| taken.to_vec());
         self.pending.drain(..end);
@@ -82,14 +73,18 @@ impl<R: Read> Read for FileUrls<R> {
 }
 
 /// Returns the lines that replace a URL, or `None` if it does not name a local file.
-fn inlined(description: &[u8], folded: &[u8], line: usize) -> Result<Option<Vec<u8>>> {
+fn inlined(description: &[u8], folded: &[u8]) -> Option<Vec<u8>> {
     let folded = String::from_utf8_lossy(folded);
-    let Some(path) = local_path(folded.replace('\r', "").replace("\n ", "").trim()) else { return Ok(None) };
-    let value = content(&path).map_err(|error| Error::other(format!("line {line}: {}: {error}", path.display())))?;
+    let path = local_path(folded.replace('\r', "").replace("\n ", "").trim())?;
+    let value = match content(&path) {
+        Ok(bytes) => format!(":: {}", STANDARD.encode(bytes)),
+        // The quotes escape a line break in the path.
+        Err(error) => format!(":< unreadable:{path:?}: {error}"),
+    };
     // Comments take the place of the continuation lines. A line of white space may end the record.
     let filler: String =
         folded.split('\n').skip(1).map(|line| if line.trim().is_empty() { "\n " } else { "\n#" }).collect();
-    Ok(Some([description, b":: ", STANDARD.encode(value).as_bytes(), filler.as_bytes()].concat()))
+    Some([description, value.as_bytes(), filler.as_bytes()].concat())
 }
 
 fn local_path(url: &str) -> Option<PathBuf> {

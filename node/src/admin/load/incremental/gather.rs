@@ -11,7 +11,6 @@ use bindery_model::password;
 use bindery_proto::admin::LoadPhase;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
-use crate::admin::convert;
 use crate::admin::load::job::Job;
 use crate::admin::load::notes::Remark;
 use crate::admin::load::parse::{Fault, Interpreter, Parsed};
@@ -48,7 +47,8 @@ pub fn run(
         incoming.keep_others(job.options.existing, move || directory.view());
     }
     let (schema, id_magic) = (directory.view().schema().clone(), directory.view().id_magic());
-    let interpreter = Interpreter::new(job.options, schema, id_magic, job.rebase.as_ref(), counters);
+    let settings = directory.view().settings().clone();
+    let interpreter = Interpreter::new(job.options, schema, settings, id_magic, job.rebase.as_ref(), counters);
     let mut gatherer = Gatherer { job, runtime, interpreter, incoming, ordinal: 0 };
     gatherer.read(input)?;
     let overwrites = job.options.existing == ExistingMode::Replace && gatherer.ordinal > 0;
@@ -201,6 +201,6 @@ impl Job {
 
     pub(super) fn faulty(&self, faulty: Faulty) -> Result<(), Stopped> {
         let Faulty { line, dn, error } = faulty;
-        self.fault(Fault::Entry(Problem { line, dn, what: convert::refusal_text(&error) }))
+        self.fault(Fault::Entry(Problem::refused(line, dn, &error)))
     }
 }

@@ -78,6 +78,7 @@ pub fn run(
     let interpreter = Interpreter::new(
         work.job.options,
         view.schema().clone(),
+        view.settings().clone(),
         view.id_magic(),
         work.job.rebase.as_ref(),
         &work.job.counters,

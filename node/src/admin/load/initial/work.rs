@@ -12,7 +12,6 @@ use bindery_store::OsFiles;
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
-use crate::admin::convert;
 use crate::admin::load::job::Job;
 use crate::admin::load::progress::{Counters, Problem, reply};
 
@@ -79,7 +78,7 @@ impl Work {
 
     pub fn faulty(&self, faulty: Faulty) {
         let Faulty { line, dn, error } = faulty;
-        self.fault(Problem { line, dn, what: convert::refusal_text(&error) });
+        self.fault(Problem::refused(line, dn, &error));
     }
 
     /// Returns whether an invalid entry has stopped the load.

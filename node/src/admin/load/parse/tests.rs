@@ -18,7 +18,8 @@ const OPTIONS: Options = Options {
 /// Parses `text` and describes the result for each record.
 fn entries(text: &str, options: Options) -> Vec<String> {
     let counters = Counters::default();
-    let interpreter = Interpreter::new(options, Schema::shipped().into(), IdMagic::default(), None, &counters);
+    let (schema, settings) = (Schema::shipped().into(), Arc::default());
+    let interpreter = Interpreter::new(options, schema, settings, IdMagic::default(), None, &counters);
     let mut reader = Reader::new(text.as_bytes());
     let mut raw = RawRecord::default();
     let mut words = Vec::new();
