@@ -157,6 +157,9 @@ pub const SETTLING: Duration = Duration::from_secs(60);
 /// The maximum read rate of the scrub, which verifies all pages in the background. It is a light
 /// load for any disk, and covers a million user entries in two minutes.
 pub const SCRUB_BYTES_PER_SECOND: usize = 8 << 20;
+/// Waking up costs more than verifying a page, and interrupts a request. So the scrub reads about
+/// 256 KiB between its pauses.
+pub const SCRUB_PAUSE_MIN: Duration = Duration::from_millis(30);
 /// The delay before the first scrub, which lets clients reconnect first.
 pub const SCRUB_AFTER_START: Duration = Duration::from_secs(20);
 /// The interval between scrubs. It is short enough to repair a node long before a second one is

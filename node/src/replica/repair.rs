@@ -77,7 +77,10 @@ pub async fn scrub(directory: Directory, mut stop: watch::Receiver<bool>) {
             directory.scrub(|bytes| {
                 read_bytes += bytes;
                 let due = Duration::from_secs_f64(read_bytes as f64 / limits::SCRUB_BYTES_PER_SECOND as f64);
-                std::thread::sleep(due.saturating_sub(began.elapsed()));
+                let lead = due.saturating_sub(began.elapsed());
+                if lead >= limits::SCRUB_PAUSE_MIN {
+                    std::thread::sleep(lead);
+                }
                 !*stop.borrow()
             });
             tracing::debug!(read_bytes, seconds = began.elapsed().as_secs(), "pages verified");
