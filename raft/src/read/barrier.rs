@@ -7,6 +7,7 @@
 //! index that it has applied or that another node may have shown to a client (`state::shown`). A
 //! follower must tell the leader before it shows a later state.
 
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 
 use bindery_proto::raft as wire;
@@ -29,6 +30,8 @@ use crate::types::Vote;
 const MAX_WAITING: usize = 1 << 16;
 /// Longer than an election, so that a round only times out when there is no quorum.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a round that has no answer yet checks whether the leader has changed.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The delay before a read retries after finding no leader or no quorum.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
@@ -75,10 +78,7 @@ async fn serve(inner: Weak<Inner>, running: Weak<Running>, mut waiting: mpsc::Re
             continue;
         }
         let shows = round.iter().map(|waiter| waiter.shows).max().unwrap_or_default();
-        let result = match tokio::time::timeout(ROUND_TIMEOUT, inner.read_point(&running, shows, &mut stream)).await {
-            Ok(result) => result,
-            Err(_) => Err(BarrierError::NoQuorum { why: "the read index was not confirmed in time".into() }),
-        };
+        let result = inner.run_round(&running, shows, &mut stream).await;
         for waiter in round.drain(..) {
             // The reader may have timed out.
             let _ = waiter.answer.send(result.clone());
@@ -104,16 +104,37 @@ impl Inner {
         Ok(ReadPoint { index, term: Some(term) })
     }
 
-    /// Obtains the read point from the leader, which may be this node. `shows` is the highest
-    /// index that a waiting read will show.
-    async fn read_point(
+    /// Gives up as soon as the leader changes. All reads queue behind this round, so one that is
+    /// stuck at a frozen leader would keep them from the new one.
+    async fn run_round(
         &self,
         running: &Running,
         shows: u64,
         stream: &mut Option<LeaderStream>,
     ) -> Result<ReadPoint, BarrierError> {
-        let (id, address) = match running.leader() {
-            Leader::Other { id, address } => (id, address),
+        let (leader, began) = (running.leader(), Instant::now());
+        let mut asking = pin!(self.read_point(running, &leader, shows, stream));
+        while began.elapsed() < ROUND_TIMEOUT {
+            match tokio::time::timeout(LEADER_CHECK_INTERVAL, &mut asking).await {
+                Ok(result) => return result,
+                Err(_) if running.leader() != leader => return Err(no_leader("the leader has changed".into())),
+                Err(_) => {}
+            }
+        }
+        Err(BarrierError::NoQuorum { why: "the read index was not confirmed in time".into() })
+    }
+
+    /// Obtains the read point from the leader, which may be this node. `shows` is the highest
+    /// index that a waiting read will show.
+    async fn read_point(
+        &self,
+        running: &Running,
+        leader: &Leader,
+        shows: u64,
+        stream: &mut Option<LeaderStream>,
+    ) -> Result<ReadPoint, BarrierError> {
+        let (id, address) = match leader {
+            Leader::Other { id, address } => (*id, address),
             Leader::Me => return self.read_point_here(running, None, shows).await,
             Leader::Unknown => return Err(no_leader("none is known".into())),
         };
@@ -121,7 +142,7 @@ impl Inner {
         // reply cannot be mistaken for the reply to the next request.
         let mut open = match stream.take().filter(|open| open.leader == id) {
             Some(open) => open,
-            None => LeaderStream::open(self, running, id, &address).await.map_err(no_leader)?,
+            None => LeaderStream::open(self, running, id, address).await.map_err(no_leader)?,
         };
         // Most reads will show the state that is applied now.
         let shows = shows.max(running.apply.applied.applied().unwrap_or_default());

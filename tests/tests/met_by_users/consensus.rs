@@ -45,6 +45,30 @@ fn u16_without_a_quorum_clients_get_their_answer_within_two_seconds() {
 }
 
 #[test]
+fn reads_resume_as_soon_as_writes_after_a_leader_freezes() {
+    let cluster = loaded(with_tls(), &people(1));
+    let mut delays = [(); 3].map(|()| {
+        cluster.equal_dumps();
+        let leader = cluster.leader();
+        let [mut writer, mut reader] = [(); 2].map(|()| Client::admin(cluster.nodes[(leader + 1) % 3].ldap).unwrap());
+        signal(cluster.nodes[leader].pid(), Signal::STOP);
+        let delay = std::thread::scope(|scope| {
+            let read = scope.spawn(|| {
+                while reader.search(&search(SUFFIX, "(uid=u0)").strict()).unwrap().outcome.code == 52 {}
+                Instant::now()
+            });
+            while matches!(writer.modify(SUFFIX, &[(Replace, "description", &["x"])]).unwrap().code, 51 | 52) {}
+            let written = Instant::now();
+            read.join().unwrap().saturating_duration_since(written)
+        });
+        signal(cluster.nodes[leader].pid(), Signal::CONT);
+        delay
+    });
+    delays.sort_unstable();
+    assert!(delays[1] < Duration::from_millis(400), "{delays:?}");
+}
+
+#[test]
 fn a_leader_without_a_quorum_says_so_and_stops_without_a_handover() {
     let mut cluster = ProcessCluster::three();
     let leader = cluster.leader();
