@@ -159,11 +159,18 @@ async fn load_all(data: &Path, folder: Option<&Path>, writes: &Writes) -> Result
         if !summary.complete || summary.errors > 0 {
             return Err(format!("bootstrap.ldif_dir: {name}: {}", summary.stopped));
         }
+        let text = sentence(&summary, false);
+        let (result, notes) = text.split_once('\n').unwrap_or((&text, ""));
+        for note in notes.lines() {
+            match note.strip_prefix("warning: ") {
+                Some(warning) => tracing::warn!("bootstrap.ldif_dir: {name}: {warning}"),
+                None => tracing::info!("bootstrap.ldif_dir: {name}: {note}"),
+            }
+        }
         tracing::info!(
             added = summary.added,
             skipped = summary.skipped,
-            "bootstrap.ldif_dir: {name} is loaded: {}",
-            sentence(&summary, false)
+            "bootstrap.ldif_dir: {name} is loaded: {result}"
         );
     }
     if fingerprints.len() <= FINGERPRINTS_MAX {

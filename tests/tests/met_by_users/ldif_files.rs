@@ -97,10 +97,15 @@ async fn u29_file_urls_are_read_for_bootstrap_files_and_by_the_client_but_not_fo
     let node = &mut cluster.nodes[0];
     let url = file(node, "a note", "from a file").replace(' ', "%20");
     let entry = |uid: &str| format!("dn: {}\nobjectClass: account\ndescription:< file:\n //{url}\n", dn(uid));
-    file(node, "FIRST.LDIF.xz", packed(node, "xz", utf16(&format!("{TOP}{}", entry("a")), u16::to_le_bytes)));
+    file(
+        node,
+        "FIRST.LDIF.xz",
+        packed(node, "xz", utf16(&format!("{TOP}{}l;range=0-1: x\n", entry("a")), u16::to_le_bytes)),
+    );
     edit_config(node, |config| format!("{config}ldif_dir = {:?}\n", node.directory));
     node.start();
     eventually(node, |node| node.output().contains("is loaded"));
+    assert!(node.output().lines().any(|line| line.contains("WARN") && line.contains(";range=")), "{}", node.output());
     load(node, &entry("b"));
     fails(&try_load(node, entry("c") + "nonsense\n", &[]), "input.ldif:5:");
     // A missing file is an error of its record only.
@@ -204,6 +209,9 @@ fn common_mistakes_get_advice_in_both_kinds_of_load() {
     let record = |name: &str, line: &str| format!("dn: cn={name},{SUFFIX}\nobjectClass: person\nsn: x\n{line}\n\n");
     let mistakes = [
         (record("Smith, John", "sn: y"), "needs a backslash"),
+        (record("a", "seeAlso: cn=Smith, John"), "needs a backslash"),
+        (record("a", "seeAlso;range=1500-*: cn=a"), "export all parts"),
+        (record("a", "telephoneNumber: 555\u{a0}"), "(U+00A0)"),
         (record("a", "nsUniqueId: 1"), "bindery schema add"),
         (record("b", "telephoneNumber: 555 #12"), "use only letters, digits"),
         (record("c", "telephoneNumber: 555\u{2013}12"), "(U+2013)"),

@@ -294,7 +294,7 @@ impl Path {
                 let Resolved::Found { id } =
                     dit::resolve(self.view.store(), self.view.settings().naming_contexts(), &norm)?
                 else {
-                    let what = "the parent of the entry does not exist, neither in the directory nor in the input";
+                    let what = "the parent of the entry does not exist in the directory, and has no valid record";
                     return Err(OpError::new(OpErrorKind::NoSuchObject, what).into());
                 };
                 let name_bytes = record.parent_bytes;

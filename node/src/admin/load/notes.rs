@@ -13,6 +13,9 @@ const REMARKS_MAX: usize = 32;
 /// A smaller load takes about a second on either path.
 const SLOW_ENTRIES_MIN: u64 = 1_000;
 
+pub const RANGE_ADVICE: &str =
+    "Active Directory marks a part of a long list this way, so export all parts and remove the option";
+
 /// Something that the user should know about a value.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Remark {
@@ -72,9 +75,8 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
             counted(count, "value", "values")
         ),
         Remark::PartialValues => format!(
-            "warning: {} with \";range=\" (first in line {line}); Active Directory marks a part of a long list this \
-             way, so export all parts and remove the option; changes of the plain attribute miss these values, and a \
-             slapd replica stops at them",
+            "warning: {} with \";range=\" (first in line {line}); {RANGE_ADVICE}; changes of the plain attribute \
+             miss these values, and a slapd replica stops at them",
             counted(count, "value", "values")
         ),
         Remark::Pairing(Doubt::OtherUuid) => format!(

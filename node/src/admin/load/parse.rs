@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bindery_directory::command::{Add, AttributeValues};
 use bindery_directory::{IdMagic, Settings};
 use bindery_model::entry::AttributeDescription;
-use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, Record};
+use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, LdifErrorKind, Record};
 use bindery_model::password::{self, MAX_CLEAR_BYTES};
 use bindery_model::schema::Schema;
 
 use super::job::{ClearPolicy, Options};
-use super::notes::Remark;
+use super::notes::{RANGE_ADVICE, Remark};
 use super::progress::{Counters, Problem};
 use super::rebase::Rebase;
 
@@ -147,7 +147,7 @@ impl<'a> Interpreter<'a> {
     /// A load accepts any option, so that every dump can be loaded again.
     fn note_unknown_options(&self, line: &AttributeLine<'_>) {
         let options = line.description.split(';').skip(1).map(str::to_ascii_lowercase);
-        for option in options.filter(|option| !self.settings.allows_option(option)) {
+        for option in options.filter(|option| !option.is_empty() && !self.settings.allows_option(option)) {
             let remark = match option.starts_with("range=") {
                 true => Remark::PartialValues,
                 false => Remark::UnknownOption(option.chars().take(NAME_CHARS_MAX).collect()),
@@ -181,8 +181,8 @@ impl<'a> Interpreter<'a> {
         let Ok(text) = std::str::from_utf8(value) else {
             return Some("is not UTF-8; convert the file, for example with \"iconv -f windows-1252 -t utf-8\"".into());
         };
-        if !self.forbids(line, text.trim().as_bytes()) {
-            let side = if text.ends_with(char::is_whitespace) { "ends" } else { "begins" };
+        if !self.forbids(line, value.trim_ascii()) {
+            let side = if value.trim_ascii_end().len() < value.len() { "ends" } else { "begins" };
             return Some(format!("{side} with a space or tab; remove it"));
         }
         let foreign = text.chars().find(|own| !own.is_ascii())?;
@@ -246,7 +246,14 @@ impl From<LdifError> for Fault {
         if error.is_fatal() {
             return Fault::Stop(format!("the input ended early: {}", error.kind));
         }
-        Fault::Entry(Problem { line: error.line, dn: error.dn.unwrap_or_default(), what: error.kind.to_string() })
+        let what = match &error.kind {
+            // The last part has a range such as `1500-*`.
+            kind @ LdifErrorKind::InvalidDescription(text) if text.to_ascii_lowercase().contains(";range=") => {
+                format!("{kind}; {RANGE_ADVICE}")
+            }
+            kind => kind.to_string(),
+        };
+        Fault::Entry(Problem { line: error.line, dn: error.dn.unwrap_or_default(), what })
     }
 }
 

@@ -115,10 +115,10 @@ pub struct Problem {
 impl Problem {
     /// Adds advice to a refusal. Apply shares those texts, so they cannot change themselves.
     pub fn refused(line: u64, dn: String, error: &OpError) -> Problem {
+        const ESCAPE: &str = "; within a name, any of ,+;\"<>\\ needs a backslash, as in cn=Smith\\, John";
         let advice = match error.kind {
-            OpErrorKind::InvalidDnSyntax if Dn::parse(&dn).is_err() => {
-                "; a comma or plus sign within a value needs a backslash, as in cn=Smith\\, John"
-            }
+            OpErrorKind::InvalidDnSyntax if Dn::parse(&dn).is_err() => ESCAPE,
+            OpErrorKind::InvalidAttributeSyntax if error.diagnostic.ends_with("not a DN") => ESCAPE,
             OpErrorKind::UndefinedAttributeType => "; correct or remove it, or define it with \"bindery schema add\"",
             OpErrorKind::InvalidAttributeSyntax if error.diagnostic.ends_with("not printable") => {
                 "; use only letters, digits, spaces and '()+,-./:=?"
