@@ -15,6 +15,7 @@ use crate::command::recover::{self, RecoverArgs};
 use crate::command::restore::{self, RestoreArgs};
 use crate::command::salvage::{self, SalvageArgs};
 use crate::command::serve::{self, ServeArgs};
+use crate::command::since_backup;
 use crate::command::support::run_client;
 
 /// A replicated LDAP directory: every node holds all data and accepts reads and writes
@@ -69,6 +70,7 @@ pub fn main(cli: Cli) -> ExitCode {
         Command::Certs(args) => certs::main(&args),
         Command::ImportOpenldap(args) => run_client(import_openldap::run(args)),
         Command::Admin(AdminCommand::Dump(args)) if args.from.is_some() => dump_backup::main(&args),
+        Command::Admin(AdminCommand::History(args)) if args.since_backup.is_some() => since_backup::main(args),
         Command::Admin(command) => run_client(bindery_ctl::run(command)),
         Command::Completions { shell } => {
             run_client(async { bindery_ctl::completions(shell, &mut Cli::command()).map(|()| EXIT_DONE) })

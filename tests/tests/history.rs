@@ -162,6 +162,43 @@ fn ldif_reverts_and_repeats_every_kind_of_change() {
 }
 
 #[test]
+fn the_changes_since_a_backup_complete_its_restore() {
+    let (cluster, mut client) = start(1);
+    let node = &cluster.nodes[0];
+    // Repeating these would cost Bob his password.
+    client.delete(BOB).unwrap().ok();
+    client.add_person(PEOPLE, "bob").unwrap().ok();
+    let backup = file(node, "directory.bindery", "");
+    node.admin_ok(&["backup", &backup]);
+    let since = ["history", "--since-backup", &backup];
+    assert!(stderr(node, &since, 0).contains("no recorded change matches"));
+    client.modify_dn(ADA, "uid=eve", true, None).unwrap().ok();
+    add_group(&mut client, "later", &[BOB]);
+    assert_eq!(kinds(node, &since[1..]), "rename add");
+    assert_eq!(kinds(node, &["--since-backup", &backup, PEOPLE, "--subtree"]), "rename");
+
+    let mut new = ProcessCluster::prepare(single());
+    let config = new.nodes[0].directory.join("bindery.toml");
+    assert!(Command::new(binary()).args(["restore", &backup, "--config"]).arg(config).status().unwrap().success());
+    new.nodes[0].start();
+    new.wait_ready(PATIENCE);
+    ldapmodify(&new.nodes[0], &node.admin_ok(&[&since[..], &["--ldif", "repeat"]].concat()));
+    assert_eq!(content(&mut Client::admin(new.nodes[0].ldap).unwrap()), content(&mut client));
+
+    // The two histories have parted, although their log indexes overlap.
+    let foreign = file(node, "foreign.bindery", "");
+    new.nodes[0].admin_ok(&["backup", &foreign]);
+    assert!(stderr(node, &["history", "--since-backup", &foreign], 1).contains("from another directory"));
+    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/groups/released.backup.gz");
+    assert!(stderr(node, &["history", "--since-backup", released], 1).contains("has no history"));
+    node.admin_ok(&["config", "set", "history.mib", "1"]);
+    for digit in 0..10 {
+        client.modify(BOB, &[(Replace, "description", &[&digit.to_string().repeat(100_000)])]).unwrap().ok();
+    }
+    assert!(stderr(node, &since, 1).contains("no longer reaches this backup"));
+}
+
+#[test]
 fn a_repeat_locks_an_account_although_it_leaves_out_the_lockout_before() {
     let cluster = loaded(single(), &people(1));
     let (node, user) = (&cluster.nodes[0], dn("u0"));

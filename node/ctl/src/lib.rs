@@ -76,7 +76,7 @@ pub async fn run(command: AdminCommand) -> Result<u8, CtlError> {
         AdminCommand::Suffix(args) => suffix::run(args).await,
         AdminCommand::Access(args) => access::run(args).await,
         AdminCommand::Account(args) => account::run(args).await,
-        AdminCommand::History(args) => history::run(args).await,
+        AdminCommand::History(args) => history::run(args, None).await,
         AdminCommand::Watch(args) => history::watch::run(args).await,
         AdminCommand::Explain(args) => explain::run(args).await,
         AdminCommand::Passwd(args) => passwd::run(args).await,

@@ -14,4 +14,5 @@ pub mod restore;
 pub mod salvage;
 mod scratch;
 pub mod serve;
+pub mod since_backup;
 pub mod support;

@@ -4,6 +4,8 @@ mod filter;
 mod print;
 pub mod watch;
 
+use std::path::PathBuf;
+
 use bindery_proto::admin::{HistoryLdif, HistoryRequest};
 use clap::{Args, ValueEnum};
 use tonic::Status;
@@ -21,7 +23,8 @@ use filter::FilterArgs;
 #[command(after_help = "Examples:\n  bindery history uid=ada,ou=people,dc=example,dc=com\n  \
                         bindery history ou=groups,dc=example,dc=com --subtree --since 7d\n  \
                         bindery history --by cn=admin,dc=example,dc=com --since 2025-03-01 -o json\n  \
-                        bindery history --since 10m --ldif revert > undo.ldif")]
+                        bindery history --since 10m --ldif revert > undo.ldif\n  \
+                        bindery history --since-backup directory.bindery --ldif repeat > later.ldif")]
 pub struct HistoryArgs {
     #[command(flatten)]
     connect: ConnectArgs,
@@ -29,6 +32,9 @@ pub struct HistoryArgs {
     format: FormatArgs,
     #[command(flatten)]
     filter: FilterArgs,
+    /// Show only the changes that this backup lacks ("-" is standard input); unpacks it in TMPDIR
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["since", "change"])]
+    pub since_backup: Option<PathBuf>,
     /// Show only changes before this time, written as for --since
     #[arg(long, value_name = "TIME", value_parser = filter::parse_time)]
     until: Option<u64>,
@@ -48,7 +54,12 @@ enum Action {
     Repeat,
 }
 
-pub(crate) async fn run(args: HistoryArgs) -> Result<(), CtlError> {
+/// Prints the selected changes. With `--since-backup`, the caller passes the cookie of the
+/// backup's last change as `after`, because this crate cannot read backups.
+///
+/// # Errors
+/// The node refuses the selection, or does not send all of it.
+pub async fn run(args: HistoryArgs, after: Option<String>) -> Result<(), CtlError> {
     let filter = args.filter.into_message();
     if filter.since_us.zip(args.until).is_some_and(|(since, until)| since >= until) {
         return Err(CtlError::Usage("--since must be earlier than --until".into()));
@@ -58,7 +69,9 @@ pub(crate) async fn run(args: HistoryArgs) -> Result<(), CtlError> {
         Some(Action::Revert) => HistoryLdif::Revert,
         Some(Action::Repeat) => HistoryLdif::Repeat,
     };
-    let request = HistoryRequest { filter: Some(filter), until_us: args.until, index: args.change, ldif: ldif.into() };
+    let is_resumed = after.is_some();
+    let request =
+        HistoryRequest { filter: Some(filter), until_us: args.until, index: args.change, ldif: ldif.into(), after };
     let mut connection = args.connect.connect().await?;
     let mut replies = connection.open(request, Client::history).await?;
     let mut is_empty = true;
@@ -71,6 +84,10 @@ pub(crate) async fn run(args: HistoryArgs) -> Result<(), CtlError> {
                 connection.target
             ))
         })?;
+        // An older node ignores `after`, and would send the changes that the backup has too.
+        if is_resumed && reply.cookie.is_none() {
+            return Err(CtlError::Refused(format!("{} does not know --since-backup; upgrade it", connection.target)));
+        }
         is_empty &= reply.changes.is_empty() && reply.ldif.is_empty();
         if print::reply(&reply, args.format.output)?.is_break() || reply.complete {
             break;

@@ -28,6 +28,11 @@ use select::Selector;
 /// The most LDIF in one reply. A record with many short values can exceed the limit of a message.
 const LDIF_BYTES_MAX: usize = 256 << 10;
 
+const COOKIE_OUT_OF_REACH: &str = "the history no longer reaches this cookie, or the cookie is from another \
+    directory; start again without --after, and raise history.days or history.mib to keep more";
+const BACKUP_OUT_OF_REACH: &str = "the history no longer reaches this backup, or the backup is from another \
+    directory or newer than this node's data; use another backup, or select the changes with --since";
+
 pub type Replies = ReceiverStream<Result<HistoryReply, Status>>;
 type Sender = mpsc::Sender<Result<HistoryReply, Status>>;
 
@@ -35,10 +40,15 @@ type Sender = mpsc::Sender<Result<HistoryReply, Status>>;
 pub fn list(shared: &Arc<Shared>, view: &ReadView, request: HistoryRequest) -> Result<Replies, Status> {
     let ldif = HistoryLdif::try_from(request.ldif)
         .map_err(|_| Status::invalid_argument("this node does not know that kind of LDIF; upgrade it"))?;
-    let start = Mark { index: request.index.unwrap_or(0), time_us: 0 };
+    let head = scan::extent(view)?.head;
+    let resumed = request.after.as_deref().map(|cookie| resume(view, cookie, BACKUP_OUT_OF_REACH)).transpose()?;
+    let start = Position { mark: Mark { index: request.index.unwrap_or(0), time_us: 0 }, ordinal: 0 };
     let is_by_time = request.until_us.or(request.filter.as_ref().and_then(|filter| filter.since_us)).is_some();
     let selector = Selector::new(view, request)?;
-    let mut scan = Scan::list(selector, Position { mark: start, ordinal: 0 }, scan::extent(view)?.head, ldif);
+    let mut scan = match resumed {
+        Some(after) => Scan::resume(selector, after, head, ldif),
+        None => Scan::list(selector, start, head, ldif),
+    };
     scan.warning = status::time_ahead(shared).filter(|_| is_by_time).map(|ahead| {
         format!(
             "the directory's time stands {} ahead of the clocks, so --since and --until cannot tell the latest changes \
@@ -59,7 +69,7 @@ pub async fn watch(shared: &Arc<Shared>, request: WatchRequest) -> Result<Replie
     let prepare = move || {
         let head = scan::extent(&view)?.head;
         let start = match after {
-            Some(cookie) => Some(resume(&view, &cookie)?),
+            Some(cookie) => Some(resume(&view, &cookie, COOKIE_OUT_OF_REACH)?),
             None if filter.as_ref().is_some_and(|filter| filter.since_us.is_some()) => None,
             None => Some(head.end()),
         };
@@ -68,14 +78,11 @@ pub async fn watch(shared: &Arc<Shared>, request: WatchRequest) -> Result<Replie
     Ok(spawn(shared, in_turn(shared, prepare).await?, slot))
 }
 
-fn resume(view: &ReadView, cookie: &str) -> Result<Position, Status> {
+fn resume(view: &ReadView, cookie: &str, out_of_reach: &str) -> Result<Position, Status> {
     let position = message::parse_cookie(cookie)
         .ok_or_else(|| Status::invalid_argument("--after needs a cookie from \"bindery watch -o json\""))?;
     if !view.history_continues(position.mark).map_err(scan::failed)? {
-        return Err(Status::out_of_range(
-            "the history no longer reaches this cookie, or the cookie is from another directory; \
-             start again without --after, and raise history.days or history.mib to keep more",
-        ));
+        return Err(Status::out_of_range(out_of_reach));
     }
     Ok(position)
 }

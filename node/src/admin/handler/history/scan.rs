@@ -67,6 +67,8 @@ pub struct Scan {
     ldif: HistoryLdif,
     is_watch: bool,
     pass: Pass,
+    /// Whether the replies tell the caller where to continue.
+    sends_cookies: bool,
     /// The position of the first two passes.
     ahead: Position,
     /// The position of the selection.
@@ -99,6 +101,7 @@ impl Scan {
             selector,
             ldif,
             is_watch: false,
+            sends_cookies: false,
             ahead: Position::default(),
             after,
             has_begun: false,
@@ -111,12 +114,17 @@ impl Scan {
         }
     }
 
+    /// Like [`Scan::list`], but fails rather than skip a change that the history drops meanwhile.
+    pub fn resume(selector: Selector, after: Position, head: Mark, ldif: HistoryLdif) -> Scan {
+        Scan { sends_cookies: true, has_begun: true, ..Scan::list(selector, after, head, ldif) }
+    }
+
     /// Without `after`, the watch begins with the oldest change.
     pub fn watch(mut selector: Selector, after: Option<Position>, head: Mark) -> Scan {
         // A load has no records for its entries, so the caller must read them again.
         selector.includes_loads = true;
         let scan = Scan::list(selector, after.unwrap_or_default(), head, HistoryLdif::Unspecified);
-        Scan { is_watch: true, has_begun: after.is_some(), ..scan }
+        Scan { is_watch: true, sends_cookies: true, has_begun: after.is_some(), ..scan }
     }
 
     pub fn slice(&mut self, view: &ReadView) -> Result<(HistoryReply, Progress), Status> {
@@ -135,7 +143,7 @@ impl Scan {
         };
         let (ldif, mut warnings) = out.ldif.finish();
         warnings.extend(self.warning.take());
-        let cookie = (self.is_watch && self.has_begun).then(|| message::cookie(self.after));
+        let cookie = (self.sends_cookies && self.has_begun).then(|| message::cookie(self.after));
         let complete = progress == Progress::Complete;
         Ok((HistoryReply { ldif: ldif.into(), warnings, cookie, complete, ..out.reply }, progress))
     }
