@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bindery_ctl::output::{self, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
-use bindery_directory::Restore;
+use bindery_directory::{Directory, Restore};
 use bindery_raft::{NewCluster, SystemRandomness};
 use bindery_store::{OsFiles, StoreOptions};
 use clap::Args;
@@ -20,6 +20,8 @@ use crate::host::{lock, work_folder};
 use crate::replica::data_dir::{PARTS, check_link, restore_marker, restore_was_interrupted};
 use crate::replica::label;
 use crate::replica::machine::applied_from_raft;
+use crate::replica::options::directory_options;
+use crate::tls::revocation::REVOKED_NAME;
 
 /// The size of the read buffer.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -92,7 +94,9 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
     let mark = restore_marker(data);
     std::fs::write(&mark, "").map_err(failed(&mark))?;
     sync_folder(data).map_err(failed(data))?;
-    let restored = fill(&mut input, config).map_err(|why| format!("{}: {why}; nothing was changed", file.display()));
+    let restored = fill(&mut input, config)
+        .and_then(|index| check_name(config).map(|()| index))
+        .map_err(|why| format!("{}: {why}; nothing was changed", file.display()));
     if restored.is_err() {
         // Roll back. If that also fails, the marker remains and flags the restore as interrupted.
         let _ = clear(data);
@@ -100,6 +104,24 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
     let index = restored?;
     unmark(data).map_err(failed(data))?;
     Ok(index)
+}
+
+/// Refuses a node whose name the restored data revokes. Other nodes would join, copy the
+/// revocation and then refuse their leader, so that not even its undoing could reach them.
+fn check_name(config: &Config) -> Result<(), AnyError> {
+    if config.cluster_tls.is_none() {
+        return Ok(());
+    }
+    let directory = Directory::open(Arc::new(OsFiles), &config.data.join("store"), directory_options(config))?;
+    let name = &config.name;
+    if directory.view().settings().value(&format!("{REVOKED_NAME}{name}")).is_some() {
+        return Err(format!(
+            "the backup revokes the name {name}, so other nodes would refuse this one; restore it on a node with \
+             another name, where \"bindery certs revoke --undo {name}\" can free this one"
+        )
+        .into());
+    }
+    Ok(())
 }
 
 /// Returns something in the data directory that a restore must not overwrite. The [`PARTS`] may

@@ -159,6 +159,24 @@ fn u130_a_node_follows_a_leader_that_joined_while_it_was_down() {
 }
 
 #[test]
+fn a_backup_is_not_restored_under_a_name_that_it_revokes() {
+    let mut cluster = loaded(with_tls(), &people(1));
+    let (first, backup) = (&cluster.nodes[0], file(&cluster.nodes[0], "directory.bindery", ""));
+    first.admin_ok(&["member", "remove", "node3"]);
+    first.admin_ok(&["certs", "revoke", "node3"]);
+    first.admin_ok(&["backup", &backup]);
+    let mut restore = |n: usize| {
+        let node = &mut cluster.nodes[n];
+        node.kill();
+        node.wipe();
+        bindery(&["restore", &backup, "--config"]).arg(node.directory.join("bindery.toml")).output().unwrap()
+    };
+    fails(&restore(2), "the backup revokes the name node3");
+    succeeds(&restore(1), "restored");
+    assert!(!cluster.nodes[2].data().join("store").exists());
+}
+
+#[test]
 fn u131_a_revoked_certificate_is_refused_at_once_on_all_nodes() {
     let cluster = loaded(with_tls(), &people(1));
     let first = &cluster.nodes[0];
