@@ -27,6 +27,8 @@ pub(crate) struct State {
     pub floor: Option<Floor>,
     /// The names of the voters that did not answer in the last round.
     pub silent: Vec<String>,
+    /// In the last round, another cluster had taken this one's place.
+    pub is_superseded: bool,
     /// There is no leader to catch up with and no sign of stale data. Unconfirmed reads are
     /// allowed so that logins keep working.
     pub benefit_of_doubt: bool,

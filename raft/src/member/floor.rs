@@ -15,6 +15,8 @@ pub(crate) struct Witness {
     /// The member knows that it has forgotten nothing.
     pub caught_up: bool,
     pub leads: bool,
+    /// The node with the member's name and address now belongs to another cluster.
+    pub has_defected: bool,
 }
 
 /// How much the answers of one round prove.
@@ -24,7 +26,7 @@ pub(crate) enum Coverage {
     All,
     /// The newest leader has answered, and every quorum contains a witness that has caught up.
     Quorums,
-    /// An unreachable voter may be the only one that knows what this node acknowledged.
+    /// Only an unreachable voter or another cluster may know what this node acknowledged.
     Partial,
 }
 
@@ -56,10 +58,18 @@ impl Round {
         self.voter_sets.iter().flatten().copied().filter(|id| *id != me && !self.witnesses.contains_key(id)).collect()
     }
 
+    /// Returns whether another cluster has taken this one's place, as after a restore: it has one
+    /// of the voters, and those that still have their data are no majority.
+    pub fn is_superseded(&self) -> bool {
+        let is_lost = |id: &&u64| self.witnesses.get(id).is_some_and(|witness| witness.vote.is_none());
+        self.witnesses.values().any(|witness| witness.has_defected)
+            && self.voter_sets.iter().any(|voters| voters.iter().filter(is_lost).count() * 2 >= voters.len())
+    }
+
     pub fn coverage(&self, me: u64) -> Coverage {
         let is_reliable = |id: &&u64| self.witnesses.get(id).is_some_and(|witness| witness.caught_up);
         let meets_every_quorum = |voters: &BTreeSet<u64>| voters.iter().filter(is_reliable).count() * 2 >= voters.len();
-        if self.voter_sets.is_empty() {
+        if self.voter_sets.is_empty() || self.is_superseded() {
             Coverage::Partial
         } else if self.silent(me).is_empty() {
             Coverage::All
@@ -80,7 +90,7 @@ mod tests {
     /// Node 2 leads in term 7, and the nodes in `answering` follow it.
     fn round(voter_sets: &[&[u64]], answering: &[u64]) -> Round {
         let vote = Some(Vote::new_committed(7, 2));
-        let witness = |id: &u64| (*id, Witness { vote, last_log: None, caught_up: true, leads: *id == 2 });
+        let witness = |id: &u64| (*id, Witness { vote, caught_up: true, leads: *id == 2, ..Witness::default() });
         Round {
             voter_sets: voter_sets.iter().map(|set| set.iter().copied().collect()).collect(),
             witnesses: answering.iter().map(witness).collect(),
@@ -98,6 +108,19 @@ mod tests {
         assert_eq!(coverage(&[&[1, 2, 3, 4, 5]], &[2, 3, 4]), Coverage::Quorums);
         assert_eq!(coverage(&[&[1, 2, 3, 4, 5]], &[2, 3]), Coverage::Partial);
         assert_eq!(coverage(&[&[1, 2, 3], &[1, 2, 4]], &[2, 3]), Coverage::Partial);
+    }
+
+    #[test]
+    fn another_cluster_proves_nothing_once_this_one_has_lost_its_majority() {
+        let (emptied, defected) = (Witness::default(), Witness { has_defected: true, ..Witness::default() });
+        let coverage = |replaced: &[(u64, Witness)]| {
+            let mut round = round(&[&[1, 2, 3]], &[2, 3]);
+            round.witnesses.extend(replaced.iter().copied());
+            round.coverage(ME)
+        };
+        assert_eq!(coverage(&[(3, defected)]), Coverage::All);
+        assert_eq!(coverage(&[(2, emptied), (3, emptied)]), Coverage::All);
+        assert_eq!(coverage(&[(2, emptied), (3, defected)]), Coverage::Partial);
     }
 
     #[test]

@@ -23,6 +23,8 @@ struct Answer {
     /// `None` unless the node is a running member of this cluster.
     witness: Option<Witness>,
     membership: Option<StoredMembership>,
+    /// The node belongs to another cluster.
+    is_foreign: bool,
 }
 
 impl Answer {
@@ -34,7 +36,8 @@ impl Answer {
         }
         // Another data directory has replaced the member's. Its state is lost, so there is no
         // point in waiting for it.
-        (hello.name == member.name && self.address == member.address).then(Witness::default)
+        (hello.name == member.name && self.address == member.address)
+            .then(|| Witness { has_defected: self.is_foreign, ..Witness::default() })
     }
 }
 
@@ -95,7 +98,14 @@ impl Inner {
         let mut hello = self.greet(address, true).await.ok()?;
         let state = match hello.log_state.take() {
             _ if hello.cluster_id != running.cluster_id[..] => {
-                return Some(Answer { address: address.to_owned(), hello, witness: None, membership: None });
+                let is_foreign = !hello.cluster_id.is_empty();
+                return Some(Answer {
+                    address: address.to_owned(),
+                    hello,
+                    witness: None,
+                    membership: None,
+                    is_foreign,
+                });
             }
             Some(state) => state,
             None => self.log_state_by_pre_vote(running, hello.node_id, address).await?,
@@ -105,9 +115,10 @@ impl Inner {
             last_log: log_id_option(state.last_log).ok()?,
             caught_up: state.caught_up,
             leads: state.leads,
+            has_defected: false,
         };
         let membership = state.membership.map(stored_membership_from_wire).transpose().ok()?;
-        Some(Answer { address: address.to_owned(), hello, witness: Some(witness), membership })
+        Some(Answer { address: address.to_owned(), hello, witness: Some(witness), membership, is_foreign: false })
     }
 
     /// Queries a node of the first release, which does not send its log state. A pre-vote has no

@@ -55,6 +55,12 @@ impl Inner {
             DiskHistory::Copied => "its data directory was copied or restored",
         };
         let state = running.freshness.state.lock();
+        if state.is_superseded && state.floor.is_none() {
+            return Some(format!(
+                "this node's data may be stale, because {cause}, and its peers now form another cluster. If that \
+                 replaces this node's, empty its data directory. Otherwise see \"bindery recover\""
+            ));
+        }
         let until = match state.floor {
             Some(Floor(entry)) => format!("it has caught up with log entry {}", entry.map_or(0, |entry| entry.index)),
             None if state.silent.is_empty() => "it has compared its log with the other nodes".to_owned(),
@@ -101,6 +107,7 @@ impl Inner {
         let silent = round.silent(running.id).into_iter().filter_map(|id| members.get_node(&id));
         let mut state = running.freshness.state.lock();
         state.silent = silent.map(|member| format!("{} at {}", member.name, member.address)).collect();
+        state.is_superseded = round.is_superseded();
         state.benefit_of_doubt = looks_current && age >= USUAL_START && !(round.has_leader() && state.floor.is_some());
     }
 }

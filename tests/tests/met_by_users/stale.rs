@@ -84,6 +84,27 @@ fn u71_a_stale_node_does_not_help_to_elect_a_leader_that_lacks_an_acknowledged_w
 }
 
 #[test]
+fn a_stale_node_does_not_take_a_restored_cluster_as_proof_that_it_is_current() {
+    let mut cluster = loaded(ClusterOptions::default(), &people(2));
+    take_copy(&mut cluster, 2);
+    Client::admin(cluster.nodes[0].ldap).unwrap().delete(&dn("u0")).unwrap().ok();
+    let backup = file(&cluster.nodes[0], "directory.bindery", "");
+    cluster.nodes[0].admin_ok(&["backup", &backup]);
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    let [restored, emptied, stale] = &mut cluster.nodes[..] else { unreachable!() };
+    roll_back(stale);
+    restored.wipe();
+    emptied.wipe();
+    let config = restored.directory.join("bindery.toml");
+    succeeds(&bindery(&["restore", &backup, "--config"]).arg(config).output().unwrap(), "restored");
+    cluster.nodes.iter_mut().for_each(Node::start);
+    eventually(&cluster.nodes[1], |node| found(node, "(uid=*)") == Some(1));
+    let stale = &cluster.nodes[2];
+    eventually(stale, |node| answers(node, "/ready", 503, "its peers now form another cluster"));
+    assert_eq!(found(stale, "(uid=*)"), None);
+}
+
+#[test]
 fn u71_two_of_three_resume_after_a_crash_but_after_a_reboot_writes_need_the_operator() {
     let mut cluster = loaded(ClusterOptions::default(), &people(2));
     cluster.equal_dumps();
