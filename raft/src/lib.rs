@@ -39,6 +39,7 @@ mod runtime;
 mod service;
 mod state;
 mod status;
+mod supervise;
 mod tasks;
 mod types;
 mod write;

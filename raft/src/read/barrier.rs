@@ -24,6 +24,7 @@ use crate::state::leader::Leader;
 use crate::state::requests::Waiter;
 use crate::state::running::Running;
 use crate::state::shown::ReadPoint;
+use crate::supervise::supervise;
 use crate::types::Vote;
 
 /// The maximum number of reads queued for the next round.
@@ -113,15 +114,14 @@ impl Inner {
         stream: &mut Option<LeaderStream>,
     ) -> Result<ReadPoint, BarrierError> {
         let (leader, began) = (running.leader(), Instant::now());
-        let mut asking = pin!(self.read_point(running, &leader, shows, stream));
-        while began.elapsed() < ROUND_TIMEOUT {
-            match tokio::time::timeout(LEADER_CHECK_INTERVAL, &mut asking).await {
-                Ok(result) => return result,
-                Err(_) if running.leader() != leader => return Err(no_leader("the leader has changed".into())),
-                Err(_) => {}
+        let check = || {
+            if running.leader() != leader {
+                return Some(no_leader("the leader has changed".into()));
             }
-        }
-        Err(BarrierError::NoQuorum { why: "the read index was not confirmed in time".into() })
+            let is_late = began.elapsed() >= ROUND_TIMEOUT;
+            is_late.then(|| BarrierError::NoQuorum { why: "the read index was not confirmed in time".into() })
+        };
+        supervise(pin!(self.read_point(running, &leader, shows, stream)), LEADER_CHECK_INTERVAL, check).await?
     }
 
     /// Obtains the read point from the leader, which may be this node. `shows` is the highest

@@ -20,6 +20,7 @@ use crate::state::leader::Leader;
 use crate::state::proposals::Receiver;
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
+use crate::supervise::supervise;
 use crate::types::position;
 
 /// The maximum number of calls in flight to one leader: one in transit, one being committed, and
@@ -40,13 +41,12 @@ async fn serve(inner: Weak<Inner>, running: Weak<Running>, waiting: Receiver) {
         let (Some(inner), Some(running)) = (inner.upgrade(), running.upgrade()) else { return };
         let sending = inner.clone();
         inner.spawn(async move {
-            let (leader, mut call) = (running.leader(), Some(call));
-            let mut forwarding = pin!(sending.forward(&running, batch));
-            while tokio::time::timeout(LEADER_POLL_INTERVAL, &mut forwarding).await.is_err() {
-                if running.leader() != leader {
-                    // A call that is stuck at the old leader must not block calls to the new one.
-                    drop(call.take());
-                }
+            let (leader, mut forwarding) = (running.leader(), pin!(sending.forward(&running, batch)));
+            let has_changed = || (running.leader() != leader).then_some(());
+            if supervise(forwarding.as_mut(), LEADER_POLL_INTERVAL, has_changed).await.is_err() {
+                // A call that is stuck at the old leader must not block calls to the new one.
+                drop(call);
+                forwarding.await;
             }
         });
     }

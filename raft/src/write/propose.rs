@@ -15,6 +15,7 @@ use crate::state::outage::{NO_QUORUM, Outage, WithoutQuorum};
 use crate::state::proposals::Sender;
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
+use crate::supervise::supervise;
 
 /// The delay between attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
@@ -96,34 +97,28 @@ impl Inner {
             }
         }
         let leader = running.leader();
-        let mut sent = pin!(async {
+        let sent = pin!(async {
             match &leader {
                 Leader::Me => submit(&running.proposer, payload, deadline).await,
                 Leader::Other { .. } => submit(&running.forwarder, payload, deadline).await,
                 Leader::Unknown => Attempt::NotApplied("no leader".into()),
             }
         });
-        let attempt = loop {
-            match tokio::time::timeout(LEADER_POLL_INTERVAL, &mut sent).await {
-                Ok(attempt) => break attempt,
-                Err(_) if repeatable && running.leader() != leader => {
-                    break Attempt::Unknown("the leader changed before it answered".into());
-                }
-                Err(_) if is_cut_off(running) => break Attempt::Unknown(NO_QUORUM.into()),
-                Err(_) => {}
-            }
+        let check = || match repeatable && running.leader() != leader {
+            true => Some("the leader changed before it answered"),
+            false => is_cut_off(running).then_some(NO_QUORUM),
         };
-        let Attempt::Done(proposed) = attempt else { return attempt };
-        let mut applied = pin!(running.apply.applied.wait(proposed.position.index));
-        loop {
-            match tokio::time::timeout(LEADER_POLL_INTERVAL, &mut applied).await {
-                Ok(true) => return Attempt::Done(proposed),
-                Ok(false) => return Attempt::Unknown("this node stopped before it had applied the write".into()),
-                Err(_) if Instant::now() >= deadline || is_cut_off(running) => {
-                    return Attempt::Unknown("this node has not yet applied the write".into());
-                }
-                Err(_) => {}
-            }
+        let proposed = match supervise(sent, LEADER_POLL_INTERVAL, check).await {
+            Ok(Attempt::Done(proposed)) => proposed,
+            Ok(failed) => return failed,
+            Err(why) => return Attempt::Unknown(why.into()),
+        };
+        let applied = pin!(running.apply.applied.wait(proposed.position.index));
+        let is_late = || (Instant::now() >= deadline || is_cut_off(running)).then_some(());
+        match supervise(applied, LEADER_POLL_INTERVAL, is_late).await {
+            Ok(true) => Attempt::Done(proposed),
+            Ok(false) => Attempt::Unknown("this node stopped before it had applied the write".into()),
+            Err(()) => Attempt::Unknown("this node has not yet applied the write".into()),
         }
     }
 }

@@ -90,7 +90,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "raft",
         &[
-            "answers blocking clock errands error files joint network position runtime",
+            "answers blocking clock errands error files joint network position runtime supervise",
             "options status types",
             "codec freshness machine metrics",
             "core log",
