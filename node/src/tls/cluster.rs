@@ -5,7 +5,9 @@
 use std::io;
 use std::sync::Arc;
 
-use bindery_ctl::tls::{Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, provider};
+use bindery_ctl::tls::{
+    Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, provider, revocation_lists,
+};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -112,6 +114,9 @@ fn make(files: &ClusterTlsFiles, name: &str, old: Option<&State>) -> Result<Stat
     let validity = Validity::of_next(&pair.chain, old.map(|old| old.validity)).map_err(of_certificate)?;
     if let Some(warning) = secrets::exposure(&files.key, "the private key") {
         tracing::warn!("cluster.tls.key: {warning}");
+    }
+    if revocation_lists(&files.ca).is_ok_and(|lists| !lists.is_empty()) {
+        tracing::warn!("cluster.tls.ca: a revocation list has no effect here; use \"bindery certs revoke\"");
     }
     let own = Identity::of(&pair.chain[0]).map_err(of_certificate)?;
     if own.role != Role::Node || own.name != name {

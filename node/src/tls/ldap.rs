@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use bindery_ctl::tls::{Authorities, KeyPair, TlsError, provider};
+use bindery_ctl::tls::{Authorities, KeyPair, TlsError, provider, revocation_lists};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -13,6 +13,7 @@ use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::server::TlsStream;
 
 use super::channel::{self, Channel};
+use super::crl::WithRevocations;
 use super::reload::Reloading;
 use super::validity::Validity;
 use crate::config::tls::LdapTlsFiles;
@@ -74,7 +75,9 @@ fn make(files: &LdapTlsFiles, old: Option<&State>) -> Result<State, TlsError> {
         Some(path) => {
             let verifier = WebPkiClientVerifier::builder_with_provider(Authorities::read(path)?.0, provider());
             let verifier = if files.client_cert_optional { verifier.allow_unauthenticated() } else { verifier };
-            server.with_client_cert_verifier(verifier.build().map_err(|error| TlsError::new(path, error))?)
+            let verifier = verifier.build().map_err(|error| TlsError::new(path, error))?;
+            let verifier = WithRevocations::new(verifier, &revocation_lists(path)?);
+            server.with_client_cert_verifier(Arc::new(verifier.map_err(|why| TlsError::new(path, why))?))
         }
     };
     let mut server = server.with_single_cert(pair.chain, pair.key).map_err(|error| unusable(&error))?;

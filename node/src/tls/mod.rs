@@ -4,11 +4,12 @@
 //! again when their files change, which does not affect open connections. `network` dials other
 //! nodes. `revocation` tracks revoked certificates, and `severable` closes their connections.
 //! `local_user` protects a loopback cluster that runs without TLS. `validity` judges a
-//! certificate, and `remote` connects to other LDAP servers.
+//! certificate, and `crl` bars those of LDAP clients. `remote` connects to other LDAP servers.
 
 mod certificates;
 mod channel;
 mod cluster;
+mod crl;
 mod ldap;
 pub mod local_user;
 mod network;

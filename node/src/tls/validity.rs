@@ -9,7 +9,7 @@ use crate::host::time::now_s;
 #[derive(Debug, Clone, Copy)]
 pub struct Validity {
     begins_s: i64,
-    pub expires_s: i64,
+    expires_s: i64,
     /// Only the direct issuer counts. Clients find their own way around an expired one above it.
     issuer_expires_s: Option<i64>,
     is_for_servers: bool,
@@ -28,6 +28,15 @@ impl Validity {
             issuer_expires_s: issuer.map(|issuer| issuer.validity().not_after.timestamp()),
             is_for_servers: usage.is_none_or(|usage| usage.value.server_auth || usage.value.any),
         })
+    }
+
+    /// Returns when the certificate or its issuer's expires, whichever comes first.
+    pub fn ends_s(&self) -> i64 {
+        self.issuer_expires_s.map_or(self.expires_s, |issuer_s| issuer_s.min(self.expires_s))
+    }
+
+    pub fn ends_with_issuer(&self) -> bool {
+        self.ends_s() < self.expires_s
     }
 
     /// Returns why clients refuse the certificate at the time `now_s`.

@@ -71,11 +71,14 @@ fn log_refresh(purpose: &str, last_error: Option<String>, refreshed: Result<bool
 fn warn_about_expiry(certificates: &Certificates) {
     let now_s = now_s().cast_signed();
     for InUse { purpose, validity, .. } in certificates.in_use() {
-        let left_s = validity.expires_s - now_s;
-        if left_s <= 0 {
+        let left_s = validity.ends_s() - now_s;
+        if left_s <= 0 && !validity.ends_with_issuer() {
             tracing::error!("{purpose}: the certificate has expired, so new connections fail; renew it now");
         } else if let Some(why) = validity.fault(now_s) {
             tracing::error!("{purpose}: clients refuse the certificate, because {why}");
+        } else if left_s < WARN_BEFORE_DAYS * DAY_S && validity.ends_with_issuer() {
+            let days = left_s / DAY_S;
+            tracing::warn!("{purpose}: the issuer's certificate expires in {days} days; get a new chain from your CA");
         } else if left_s < WARN_BEFORE_DAYS * DAY_S {
             tracing::warn!(
                 "{purpose}: the certificate expires in {} days; renew it (bindery certs renew, if Bindery issued it)",

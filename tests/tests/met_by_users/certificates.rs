@@ -4,7 +4,8 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
+use rustix::process::Signal;
 
 use crate::editors::edited;
 use crate::support::*;
@@ -130,6 +131,57 @@ fn u139_client_ca_also_guards_plain_listeners() {
     edit_config(node, |config| config.replace(&node.url(), &format!("{}?allow_plain", node.url())));
     node.start();
     eventually(node, |node| Client::admin(node.ldap).is_ok());
+}
+
+/// Starts a node whose certificate comes from an intermediate CA that has one day left. Clients
+/// need a certificate from the root.
+fn with_own_authority() -> ProcessCluster {
+    let mut cluster = ProcessCluster::prepare(single());
+    let node = &mut cluster.nodes[0];
+    let root = file(node, "clients.crt", issue(node, "root", "-days 90"));
+    let middle = issue(node, "middle", "-days 1 -CA root.crt -CAkey root.key");
+    let host = issue(node, "host", &format!("-days 90 {LEAF} -CA middle.crt -CAkey middle.key"));
+    let (cert, key) = (file(node, "chain.crt", host + &middle), node.directory.join("host.key"));
+    edit_config(node, |config| format!("{config}[ldap.tls]\ncert = {cert:?}\nkey = {key:?}\nclient_ca = {root:?}\n"));
+    node.start();
+    eventually(node, |node| answers(node, "/ready", 200, ""));
+    cluster
+}
+
+#[test]
+fn a_node_warns_before_the_issuer_of_its_certificate_expires() {
+    let cluster = with_own_authority();
+    let node = &cluster.nodes[0];
+    has(&text(&node.admin(&["healthcheck"])), "the issuer's certificate in ldap.tls expires in");
+    eventually(node, |node| node.output().contains("the issuer's certificate expires in"));
+}
+
+#[test]
+fn a_revocation_list_bars_client_certificates_and_intermediate_authorities() {
+    let cluster = with_own_authority();
+    let node = &cluster.nodes[0];
+    for name in ["kept", "lost"] {
+        issue(node, name, &format!("{LEAF} -CA root.crt -CAkey root.key"));
+    }
+    let branch = issue(node, "branch", "-CA root.crt -CAkey root.key");
+    file(node, "below.crt", issue(node, "below", &format!("{LEAF} -CA branch.crt -CAkey branch.key")) + &branch);
+    let connects = |name: &str| {
+        let mut whoami = Command::new("ldapwhoami");
+        whoami.args(["-x", "-ZZ", "-H", &node.url()]).current_dir(&node.directory).env("LDAPTLS_CACERT", "root.crt");
+        whoami.env("LDAPTLS_CERT", format!("{name}.crt")).env("LDAPTLS_KEY", format!("{name}.key"));
+        whoami.output().unwrap().status.success()
+    };
+    assert_eq!(["kept", "lost", "below"].map(connects), [true; 3]);
+    file(node, "index", "");
+    file(node, "ca.conf", "[ca]\ndefault_ca = own\n[own]\ndatabase = index\ndefault_md = sha256\n");
+    let ca = |action: &str| openssl(node, &format!("ca -config ca.conf -cert root.crt -keyfile root.key {action}"));
+    ca("-revoke lost.crt");
+    ca("-revoke branch.crt");
+    let root = std::fs::read(node.directory.join("root.crt")).unwrap();
+    file(node, "clients.crt", [root, ca("-gencrl -crldays 1")].concat());
+    signal(node.pid(), Signal::HUP);
+    eventually(node, |_| !connects("lost"));
+    assert_eq!(["kept", "below"].map(connects), [true, false]);
 }
 
 #[test]

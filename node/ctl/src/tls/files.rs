@@ -44,6 +44,11 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsErro
     Ok(found)
 }
 
+/// Reads the certificate revocation lists that a file has beside its certificates, in DER.
+pub fn revocation_lists(path: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
+    pem::revocation_lists(&read(path)?).map_err(|why| TlsError::new(path, why))
+}
+
 /// Reads the private key in a PEM or DER file.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     pem::key(&read(path)?).map_err(|why| TlsError::new(path, why))

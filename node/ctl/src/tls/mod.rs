@@ -10,5 +10,5 @@ mod pem;
 
 pub use connect::{ClientTls, TLS_NODES, speaks_tls};
 pub use crypto::provider;
-pub use files::{Authorities, KeyPair, TlsError, certificates, expiry_unix_s, private_key};
+pub use files::{Authorities, KeyPair, TlsError, certificates, expiry_unix_s, private_key, revocation_lists};
 pub use identity::{Identity, NAME_MAX_BYTES, Role, valid_name};

@@ -96,6 +96,15 @@ pub(super) fn certificates(content: &[u8]) -> Result<Vec<CertificateDer<'static>
     if found.len() == binary { Err(missing("certificate", rest, &blocks)) } else { Ok(found) }
 }
 
+/// Returns the certificate revocation lists in a PEM file, in DER.
+pub(super) fn revocation_lists(content: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    let mut rest = content;
+    while let Ok((after, _)) = X509Certificate::from_der(rest) {
+        rest = after;
+    }
+    blocks(rest)?.iter().filter(|block| block.label == "X509 CRL").map(Block::der).collect()
+}
+
 /// Returns the first private key in a file.
 pub(super) fn key(content: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     if let Some(advice) = container(content) {

@@ -118,7 +118,13 @@ fn deleted(data: &Path) -> Option<String> {
 fn certificate(InUse { purpose, validity, reload_error }: InUse) -> CertificateStatus {
     let unusable_files = reload_error.unwrap_or_default();
     let fault = validity.fault(now_s().cast_signed()).unwrap_or_default().to_owned();
-    CertificateStatus { purpose: purpose.to_owned(), expires_s: validity.expires_s, unusable_files, fault }
+    CertificateStatus {
+        purpose: purpose.to_owned(),
+        expires_s: validity.ends_s(),
+        unusable_files,
+        fault,
+        expires_with_issuer: validity.ends_with_issuer(),
+    }
 }
 
 fn activity_of(activity: &activity::Activity) -> Activity {
@@ -164,10 +170,13 @@ pub fn time_ahead(shared: &Shared) -> Option<Duration> {
 /// `request.local` is set.
 pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
     let reply = gather_once(shared, request).await;
-    if health::leaders(&reply).len() < 2 {
+    // The wait for a leader that has frozen outlasts the election of the next one.
+    let has_new_leader = shared.parts.cluster.status().leader_name.is_some_and(|name| name != reply.leader);
+    if health::leaders(&reply).len() > 1 {
+        tokio::time::sleep(HANDOVER_WAIT).await;
+    } else if !has_new_leader {
         return reply;
     }
-    tokio::time::sleep(HANDOVER_WAIT).await;
     gather_once(shared, request).await
 }
 

@@ -189,7 +189,7 @@ impl Sources {
         let help = "Unix time at which a certificate of this node expires.";
         let mut ends = text.family("bindery_certificate_expiry_timestamp_seconds", Kind::Gauge, help);
         for certificate in certificates {
-            ends.sample(&[("purpose", certificate.purpose)], certificate.validity.expires_s);
+            ends.sample(&[("purpose", certificate.purpose)], certificate.validity.ends_s());
         }
     }
 

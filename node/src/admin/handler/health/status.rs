@@ -324,19 +324,17 @@ fn expiry(node: &NodeStatus, certificate: &CertificateStatus, now_s: u64) -> Hea
     }
     let time = age_text(Duration::from_secs(expires_s.abs_diff(now_s)));
     let when = if left_s == 0 { format!("expired {time} ago") } else { format!("expires in {time}") };
-    let what = format!("the certificate of {} {when}", certificate.purpose);
+    let (whose, remedy) = match certificate.expires_with_issuer {
+        true => ("the issuer's certificate in", "get a new chain from your CA"),
+        false => ("the certificate of", "renew it (\"bindery certs renew\", if Bindery issued it)"),
+    };
+    let what = format!("{whose} {} {when}", certificate.purpose);
     let level = match Duration::from_secs(left_s) {
         left if left < CERTIFICATE_CRITICAL => HealthLevel::Critical,
         left if left < CERTIFICATE_WARNING => HealthLevel::Warning,
         _ => return ok("certificates", &node.name, what),
     };
-    finding(
-        "certificates",
-        &node.name,
-        level,
-        what,
-        "renew it (\"bindery certs renew\", if Bindery issued it); the node reads it without a restart",
-    )
+    finding("certificates", &node.name, level, what, &format!("{remedy}; the node reads it without a restart"))
 }
 
 fn files(
