@@ -2,6 +2,7 @@
 //! them to the leader.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 
 use bindery_proto::raft as wire;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -16,10 +17,13 @@ use crate::rpc::envelope::certainly_unsent;
 use crate::state::inner::Inner;
 use crate::state::leader::Leader;
 use crate::state::running::Running;
+use crate::supervise::supervise;
 use crate::types::Member;
 
 /// The polling interval while waiting for a leader or for a transfer.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a replaced leader has to answer. A healthy one learns of its successor in a heartbeat.
+const LAST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the id of the member called `name`.
 pub(super) fn named<'a>(mut members: impl Iterator<Item = (&'a u64, &'a Member)>, name: &str) -> Option<u64> {
@@ -77,28 +81,52 @@ impl Inner {
         self.ask_leader(Change::Promote(name.to_owned()), deadline).await
     }
 
+    /// Repeats the change at the next leader if one does not answer. Every change is idempotent.
     async fn ask_leader(&self, change: Change, deadline: Instant) -> Result<u64, ChangeError> {
-        loop {
-            let running = self.wait_running(deadline).await.map_err(|why| ChangeError::NoLeader { why })?;
-            let outcome = match running.leader() {
-                Leader::Me => self.change_here(&running, Some(change.clone()), deadline).await,
-                Leader::Other { id, address } => {
-                    self.forward_change(&running, id, &address, change.clone(), deadline).await
+        // The leader that has received the change without answering. It may have made it.
+        let mut silent = None;
+        let failure = loop {
+            let running = match self.wait_running(deadline).await {
+                Ok(running) => running,
+                Err(why) => break ChangeError::NoLeader { why },
+            };
+            let outcome = match (running.leader(), &change) {
+                // A second transfer would only move leadership on again.
+                (Leader::Me, Change::TransferTo(to)) if to.is_empty() && silent.is_some() => Outcome::Done(running.id),
+                (Leader::Other { id, .. }, Change::TransferTo(to))
+                    if to.is_empty() && silent.is_some_and(|silent| silent != id) =>
+                {
+                    Outcome::Done(id)
                 }
-                Leader::Unknown => Outcome::NoLeader("none is known".into()),
+                (Leader::Me, _) => self.change_here(&running, Some(change.clone()), deadline).await,
+                (Leader::Other { id, address }, _) => {
+                    self.forward_change(&running, id, &address, change.clone(), deadline).await.unwrap_or_else(|| {
+                        silent = Some(id);
+                        Outcome::NoLeader("it does not answer".into())
+                    })
+                }
+                (Leader::Unknown, _) => Outcome::NoLeader("none is known".into()),
             };
             match outcome {
                 Outcome::Done(id) => return Ok(id),
-                Outcome::Refused(why) | Outcome::Copied(why) => return Err(ChangeError::Refused { why }),
+                Outcome::Refused(why) | Outcome::Copied(why) => break ChangeError::Refused { why },
                 Outcome::Unknown(why) => return Err(ChangeError::Unknown { why }),
                 Outcome::NoLeader(why) if Instant::now() + POLL_INTERVAL >= deadline => {
-                    return Err(ChangeError::NoLeader { why });
+                    break ChangeError::NoLeader { why };
                 }
                 Outcome::NoLeader(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
-        }
+        };
+        Err(match (failure, silent) {
+            (ChangeError::Refused { why }, Some(_)) => {
+                ChangeError::Unknown { why: format!("the leader stopped answering, and a second attempt found: {why}") }
+            }
+            (_, Some(_)) => ChangeError::Unknown { why: "the leader stopped answering; run the command again".into() },
+            (failure, None) => failure,
+        })
     }
 
+    /// Returns `None` if the leader may have received the change, but does not answer.
     async fn forward_change(
         &self,
         running: &Running,
@@ -106,21 +134,30 @@ impl Inner {
         address: &str,
         change: Change,
         deadline: Instant,
-    ) -> Outcome {
+    ) -> Option<Outcome> {
         let mut client = match self.peer(address) {
             Ok(client) => client,
-            Err(why) => return Outcome::NoLeader(why),
+            Err(why) => return Some(Outcome::NoLeader(why)),
         };
         let left = deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let request = running.envelope(id).wrap(wire::ChangeRequest { change: Some(change), timeout_ms });
-        match tokio::time::timeout_at(deadline, client.change(request)).await {
-            Ok(Ok(reply)) => {
-                reply.into_inner().result.unwrap_or_else(|| Outcome::Unknown("the leader's answer is empty".into()))
-            }
-            Ok(Err(status)) if certainly_unsent(&status) => Outcome::NoLeader(status.message().to_owned()),
-            Ok(Err(status)) => Outcome::Unknown(status.message().to_owned()),
-            Err(_) => Outcome::Unknown("the deadline passed".into()),
+        // The change itself can end a leadership, so the old leader gets some time to report that.
+        let mut replaced_at = None;
+        let check = || {
+            let is_replaced = match running.leader() {
+                Leader::Me => true,
+                Leader::Other { id: now, .. } => now != id,
+                Leader::Unknown => false,
+            };
+            let is_gone = is_replaced && replaced_at.get_or_insert_with(Instant::now).elapsed() >= LAST_WORD_TIMEOUT;
+            (is_gone || Instant::now() >= deadline).then_some(())
+        };
+        match supervise(pin!(client.change(request)), POLL_INTERVAL, check).await.ok()? {
+            Ok(reply) => Some(
+                reply.into_inner().result.unwrap_or_else(|| Outcome::Unknown("the leader's answer is empty".into())),
+            ),
+            Err(status) => certainly_unsent(&status).then(|| Outcome::NoLeader(status.message().to_owned())),
         }
     }
 

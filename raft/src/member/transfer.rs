@@ -3,6 +3,8 @@
 //! A failed attempt stops writes until the next election. The leader therefore keeps serving until
 //! the target has shown that it can take over.
 
+use std::collections::BTreeSet;
+
 use bindery_proto::raft::change_reply::Result as Outcome;
 use tokio::time::{Duration, Instant};
 
@@ -10,6 +12,9 @@ use super::change::{POLL_INTERVAL, named};
 use crate::metrics::{Metrics, last_contact, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
+
+/// Each election that the target does not win stops writes, and a third one would fare no better.
+const FAILED_ELECTIONS_MAX: usize = 2;
 
 /// Returns the voter called `name`, or the best successor if the name is empty.
 fn target(running: &Running, metrics: &Metrics, name: &str) -> Result<u64, String> {
@@ -41,6 +46,8 @@ impl Inner {
         // The reason for a failure must reach the caller before its deadline.
         let end = deadline - deadline.saturating_duration_since(since) / 10;
         let mut next_try = since;
+        // The terms in which this node has tried to hand over.
+        let mut terms = BTreeSet::new();
         // This only saves the wait for the next regular heartbeat.
         let _ = running.raft.trigger().heartbeat().await;
         loop {
@@ -66,6 +73,14 @@ impl Inner {
                 }
                 _ if Instant::now() >= deadline => return Outcome::Unknown("leadership has not moved yet".into()),
                 (Some(_), None) if Instant::now() >= next_try => {
+                    terms.insert(metrics.current_term);
+                    if terms.len() > FAILED_ELECTIONS_MAX {
+                        let name = running.member_name(target).unwrap_or_default();
+                        return Outcome::Unknown(format!(
+                            "the transfer has not succeeded, because {name} does not win the election; \"bindery \
+                             status\" on that node shows whether it reaches the others and its certificate is valid"
+                        ));
+                    }
                     next_try = Instant::now() + Duration::from_millis(self.options.election_ms.1);
                     if self.hand_to(running, target).await.is_err() {
                         return Outcome::Unknown("this node is stopping".into());

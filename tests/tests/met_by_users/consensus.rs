@@ -69,6 +69,29 @@ fn reads_resume_as_soon_as_writes_after_a_leader_freezes() {
 }
 
 #[test]
+fn commands_go_on_at_the_next_leader_when_one_freezes() {
+    let cluster = loaded(with_tls(), &people(1));
+    // Returns the name of the frozen leader, and what the command printed at another node.
+    let during_freeze = |command: &[&str]| {
+        cluster.equal_dumps();
+        let leader = cluster.leader();
+        let (frozen, other) = (&cluster.nodes[leader], &cluster.nodes[(leader + 1) % 3]);
+        // On a new connection, the command would fail before it is sent.
+        other.admin_ok(&["member", "promote", "node1"]);
+        signal(frozen.pid(), Signal::STOP);
+        let output = other.admin(command);
+        signal(frozen.pid(), Signal::CONT);
+        (&frozen.name, output)
+    };
+    succeeds(&during_freeze(&["member", "promote", "node1"]).1, "");
+    let (frozen, transfer) = during_freeze(&["leader", "transfer"]);
+    succeeds(&transfer, "is now the leader");
+    assert!(!text(&transfer).contains(frozen), "{}", text(&transfer));
+    let (frozen, status) = during_freeze(&["status"]);
+    assert!(!text(&status).contains(&format!("{frozen} is the leader")), "{}", text(&status));
+}
+
+#[test]
 fn a_leader_without_a_quorum_says_so_and_stops_without_a_handover() {
     let mut cluster = ProcessCluster::three();
     let leader = cluster.leader();
