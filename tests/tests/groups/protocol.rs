@@ -182,6 +182,31 @@ fn size_limits_apply_only_to_the_refresh() {
 }
 
 #[test]
+fn a_size_limit_does_not_stop_a_small_replica_for_good() {
+    let (cluster, mut writer, mut follower) = start(1);
+    let mut poll = || {
+        let id = follower.sync(&people().size_limit(3), RefreshOnly);
+        follower.refresh(id)
+    };
+    assert_eq!(poll(), (3, PresentPhaseDone));
+    // Each deletion is followed by the update of a group, so no update carries a cookie.
+    let (group, members) = (format!("cn=group,{SUFFIX}"), ["a", "b", "c"].map(dn));
+    writer
+        .add(&group, &[("objectClass", &["groupOfNames"]), ("member", &[&members[0], &members[1], &members[2]])])
+        .unwrap()
+        .ok();
+    members.iter().for_each(|member| drop(writer.delete(member).unwrap().ok()));
+    writer.add_person(SUFFIX, "d").unwrap().ok();
+    assert_eq!([poll(), poll()], [(3, Done(4)), (1, DeletePhaseDone)]);
+    // One log entry has more updates than the limit allows.
+    let person = |uid| format!("dn: {}\nobjectClass: inetOrgPerson\ncn: x\nsn: x\n\n", dn(uid));
+    let passing = ["e", "f", "g", "h"];
+    with_file(&cluster.nodes[0], &["load"], &passing.map(person).concat());
+    passing.iter().for_each(|uid| drop(writer.delete(&dn(uid)).unwrap().ok()));
+    assert_eq!(poll(), (1, PresentPhaseDone));
+}
+
+#[test]
 fn moving_a_subtree_without_its_top_in_the_result_requires_a_refresh() {
     let (_cluster, mut writer, mut follower) = start(1);
     let top = format!("l=old,{SUFFIX}");

@@ -43,8 +43,8 @@ enum Place {
 
 /// Computes one client's rights on entries.
 pub(crate) struct Asker<'a, R> {
-    rules: &'a AccessRules,
-    client: Client<'a, R>,
+    pub(super) rules: &'a AccessRules,
+    pub(super) client: Client<'a, R>,
     /// Simple rules never need it.
     learned: OnceCell<Rc<Learned>>,
 }
@@ -95,11 +95,16 @@ impl<'a, R: Records> Asker<'a, R> {
         self.client.identity
     }
 
+    /// Returns the client's DN.
+    pub(crate) fn name(&self) -> Option<&NormDn> {
+        self.client.name().map(|name| &name.norm)
+    }
+
     pub(crate) fn dependence(&self) -> Result<Dependence<'a>, DirectoryError> {
         if self.fixed(None, self.rules.plain()).is_some() {
             return Ok(Dependence::default());
         }
-        Dependence::of(self.rules, |test| Ok(self.holds(test, None)? == Some(true)))
+        Dependence::of(self.rules, self.identity(), |test| Ok(self.holds(test, None)? == Some(true)))
     }
 
     /// Picks the client's table for entry `id` from precomputed ones.
@@ -246,18 +251,24 @@ impl<'a, R: Records> Asker<'a, R> {
         Ok(rule.map(|rule| rule.text.clone()))
     }
 
-    fn made(&self, verdicts: Vec<Verdict>) -> Rc<Table> {
-        let own_name = || self.client.name().map(|name| name.norm.clone());
+    pub(super) fn made(&self, verdicts: Vec<Verdict>) -> Rc<Table> {
+        let own_name = || self.name().cloned();
         self.learned().table(verdicts, |verdicts| self.rules.table(verdicts, own_name))
     }
 
     /// Evaluates the rules that match an entry.
     fn verdicts(&self, subject: &Subject<'_>) -> Result<Vec<Verdict>, DirectoryError> {
+        let (numbers, name) = self.matching(subject)?;
+        Ok(self.verdicts_of(numbers.into_iter(), subject, &name.text)?.0)
+    }
+
+    /// Returns the numbers of the rules whose DN patterns match an entry, and the tested name.
+    pub(super) fn matching(&self, subject: &Subject<'_>) -> Result<(Vec<usize>, TestedName), DirectoryError> {
         // The DN is stored or about to be, so it is known to be valid.
         let name = if self.rules.by_name { self.tested(&(subject.dn)()?) } else { TestedName::default() };
-        let numbers = self.rules.targets.matching(&name).into_iter();
-        let numbers = numbers.filter(|number| self.rules.by_name || self.rules.rules[*number].name.is_none());
-        Ok(self.verdicts_of(numbers, subject, &name.text)?.0)
+        let mut numbers = self.rules.targets.matching(&name);
+        numbers.retain(|number| self.rules.by_name || self.rules.rules[*number].name.is_none());
+        Ok((numbers, name))
     }
 
     /// Evaluates the rules with these `numbers`, whose DN patterns match the entry. Also returns
@@ -303,7 +314,7 @@ impl<'a, R: Records> Asker<'a, R> {
     }
 
     /// Evaluates the condition with this number. See [`Client::meets`].
-    fn holds(&self, number: usize, entry: Option<&Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
+    pub(super) fn holds(&self, number: usize, entry: Option<&Matched<'_>>) -> Result<Option<bool>, DirectoryError> {
         let test = &self.rules.who[number];
         if test.is_of_entry() || matches!(test, WhoTest::Anonymous | WhoTest::Users) {
             return self.client.meets(test, entry);

@@ -17,7 +17,7 @@ use bindery_model::dn::{Dn, NormDn};
 use bindery_model::filter::{AttributeTest, EntryValues, Tri};
 use bindery_model::schema::{AttrId, Schema};
 use regex::Captures;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, LazyCell, OnceCell, RefCell};
 use std::collections::VecDeque;
 
 /// The expanded groups that a request remembers. Neighbouring entries mostly yield the same few.
@@ -75,6 +75,8 @@ pub(super) struct Client<'a, R> {
     made_groups: RefCell<VecDeque<([String; 3], bool)>>,
     /// The one that was used last. Most rules know only one kind of group.
     listing: Cell<Option<Box<Listing>>>,
+    /// A condition has named an entry that does not exist.
+    has_missed: Cell<bool>,
 }
 
 impl<'a, R: Records> Client<'a, R> {
@@ -90,6 +92,7 @@ impl<'a, R: Records> Client<'a, R> {
             group_cache: GroupCache::default(),
             made_groups: RefCell::default(),
             listing: Cell::default(),
+            has_missed: Cell::new(false),
         }
     }
 
@@ -205,11 +208,12 @@ impl<'a, R: Records> Client<'a, R> {
         expand: bool,
         entry: Option<&Matched<'_>>,
     ) -> Result<Option<bool>, DirectoryError> {
-        let Lookup { records, schema, contexts, .. } = self.lookup;
+        let schema = self.lookup.schema;
         let this = entry.map(|entry| (entry.subject.dn)()).transpose()?;
-        // The entry of an add is not in the store yet.
-        let unstored = entry.filter(|entry| entry.subject.id.is_none()).zip(this.as_deref());
-        let unstored = unstored.map(|(entry, dn)| (entry.subject, TestedName::new(dn, false, schema).norm));
+        // The store lacks the entry of an add, and has other values for one from the history.
+        let own = entry.zip(this.as_deref());
+        let own =
+            own.map(|(entry, dn)| (entry.subject, LazyCell::new(move || TestedName::new(dn, false, schema).norm)));
         let read = |dn: &Dn, id: AttrId, visit: &mut dyn FnMut(String) -> bool| {
             let (Ok(name), Some(attribute)) = (dn.normalize(schema), schema.attribute_by_id(id)) else { return Ok(()) };
             let mut pass_on = |subject: &Subject<'_>| match attribute.name() {
@@ -220,10 +224,9 @@ impl<'a, R: Records> Client<'a, R> {
                     })
                 }),
             };
-            match (&unstored, dit::resolve(records, contexts, &name)?) {
-                (Some((subject, own)), _) if *own == name => pass_on(subject).map(drop),
-                (_, Resolved::Found { id }) => self.with_stored(id, pass_on).map(drop),
-                _ => Ok(()),
+            match &own {
+                Some((subject, own)) if **own == name => pass_on(subject).map(drop),
+                _ => self.find(&name)?.map_or(Ok(()), |id| self.with_stored(id, pass_on).map(drop)),
             }
         };
         let captures = entry.filter(|_| expand).and_then(|entry| entry.captures());
@@ -231,9 +234,28 @@ impl<'a, R: Records> Client<'a, R> {
         set.holds(&Scene { schema, this, user, captures, read: &read })
     }
 
+    fn find(&self, name: &NormDn) -> Result<Option<u64>, DirectoryError> {
+        if let Resolved::Found { id } = dit::resolve(self.lookup.records, self.lookup.contexts, name)? {
+            return Ok(Some(id));
+        }
+        self.has_missed.set(true);
+        Ok(None)
+    }
+
+    /// Works like [`Self::meets`], and also returns whether every entry that it has read exists.
+    pub(super) fn meets_afresh(
+        &self,
+        test: &WhoTest,
+        entry: &Matched<'_>,
+    ) -> Result<(Option<bool>, bool), DirectoryError> {
+        self.made_groups.borrow_mut().clear();
+        self.has_missed.set(false);
+        Ok((self.meets(test, Some(entry))?, !self.has_missed.get()))
+    }
+
     fn is_member(&self, group: &NormDn, class: &str, attribute: &str, dn: &str) -> Result<bool, DirectoryError> {
-        let Lookup { records, schema, contexts, repairs, indexes, .. } = self.lookup;
-        let Resolved::Found { id } = dit::resolve(records, contexts, group)? else { return Ok(false) };
+        let Lookup { records, schema, repairs, indexes, .. } = self.lookup;
+        let Some(id) = self.find(group)? else { return Ok(false) };
         if lists_urls(attribute, schema) {
             let Some(groups) = self.groups() else { return Ok(false) };
             let kind = GroupRules::parse_kind(&format!("{class}:{attribute}"), schema);

@@ -7,6 +7,8 @@
 //! * `asker` evaluates them for the `identity` of a request. `targets` and `patterns` find the
 //!   rules that match an entry, `client` and `listing` test their conditions, and `table` holds
 //!   the result. `shared` keeps what holds for many clients, and `learned` what holds for one.
+//! * `dependence` says which changes affect a client's rights, and `former` what they were on an
+//!   entry that is gone. Both serve the searches that follow changes.
 //! * `require` has checks that operations share. `limits` reuses the matching for search limits,
 //!   `mapping` for the names of SASL clients, and `delegation` for proxied authorization.
 //!
@@ -21,6 +23,7 @@ mod condition;
 mod covered;
 mod delegation;
 mod dependence;
+mod former;
 mod identity;
 mod learned;
 mod limits;
@@ -48,7 +51,7 @@ pub(crate) use client::{Lookup, Subject};
 pub use compiled::AccessRules;
 pub use covered::covers;
 pub(crate) use delegation::{Delegation, check_delegations};
-pub(crate) use dependence::Dependence;
+pub(crate) use dependence::{Dependence, Touched};
 pub use identity::Identity;
 pub use limits::{Limit, Limits, check_limits};
 pub(crate) use limits::{LimitRules, Overrides};

@@ -49,6 +49,15 @@ enum Step {
     Ancestors,
 }
 
+/// The entry that a step reads, as far as the text of the set tells.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Holder<'a> {
+    This,
+    User,
+    Named(&'a str),
+    Any,
+}
+
 /// Passes values to its last argument until that returns false.
 type Reader<'a> = dyn Fn(&Dn, AttrId, &mut dyn FnMut(String) -> bool) -> Result<(), DirectoryError> + 'a;
 
@@ -107,9 +116,22 @@ impl Set {
 
     /// Returns whether a step reads an attribute that `wanted` accepts.
     pub(super) fn reads(&self, wanted: &dyn Fn(AttrId) -> bool) -> bool {
+        self.reads_from(&|_, id| wanted(id))
+    }
+
+    /// Like [`Self::reads`], but also tells `wanted` whose attribute it is.
+    pub(super) fn reads_from(&self, wanted: &dyn Fn(Holder<'_>, AttrId) -> bool) -> bool {
         self.paths.iter().any(|(_, base, steps)| {
-            matches!(base, Base::Set(inner) if inner.reads(wanted))
-                || steps.iter().any(|step| matches!(step, Step::Attribute { id, .. } if wanted(*id)))
+            let holder = |is_direct| match base {
+                Base::This if is_direct => Holder::This,
+                Base::User if is_direct => Holder::User,
+                Base::Text(text) if is_direct => Holder::Named(text),
+                _ => Holder::Any,
+            };
+            matches!(base, Base::Set(inner) if inner.reads_from(wanted))
+                || steps.iter().enumerate().any(|(at, step)| {
+                    matches!(step, Step::Attribute { id, repeats } if wanted(holder(at == 0 && !repeats), *id))
+                })
         })
     }
 

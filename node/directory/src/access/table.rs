@@ -231,7 +231,12 @@ impl Table {
 
     /// Returns whether this table grants read access to everything that `other` does.
     pub(crate) fn shows_all_of(&self, other: &Table) -> bool {
-        let covers = |own: Rights, other: Rights| own.has(Rights::READ) || !other.has(Rights::READ);
+        self.grants_as_much(other, Rights::READ)
+    }
+
+    /// Returns whether this table grants `right` on everything that `other` does.
+    pub(super) fn grants_as_much(&self, other: &Table, right: Rights) -> bool {
+        let covers = |own: Rights, other: Rights| own.has(right) || !other.has(right);
         let mut special = self.special.iter().chain(&other.special);
         covers(self.entry, other.entry)
             && covers(self.rest, other.rest)

@@ -10,6 +10,7 @@ use super::image::{Image, Source};
 use super::present::{Presenter, Shown};
 use super::request::{Matcher, SearchRequest};
 use super::selection::Selection;
+use super::touched::ClientChange;
 use crate::access::{Dependence, Identity, Rights, Subject, no_access};
 use crate::error::{DirectoryError, OpError};
 use crate::history::{ChangeRecord, RecordKind};
@@ -146,17 +147,23 @@ impl Feed<'_> {
         match (record.kind(), &record.old_dn) {
             (RecordKind::BulkLoad, _) => Ok(true),
             (RecordKind::Setting, _) => Ok(is_restricted && sets("access.")
+                || sets("names.")
                 || sets("groups.") && (uses_groups || self.view.config.groups.is_none())),
             // Replicas know an entry by its UUID, which the relax control can change.
             (RecordKind::Modify, _) if record.differences.iter().any(|own| own.attribute == "entryUUID") => Ok(true),
             _ if uses_groups && (record.affects_groups || self.follows_groups_of(names)) => Ok(true),
+            _ if self.changes_rights(change) => Ok(true),
             (_, Some(old_dn)) if record.has_children => {
                 if !self.reaches_below(old) && !self.reaches_below(new) {
                     return Ok(false);
                 }
                 // A replica moves a subtree with its top, provided that it has the top. If that
                 // depends on values, it also depends on when the replica read the earlier records.
-                if self.filter_tests_values() || self.rights_depend.on_values || self.rights_depend.on_move(old, new) {
+                if self.filter_tests_values()
+                    || self.presenter.shows_entry_dn()
+                    || self.rights_depend.on_values
+                    || self.rights_depend.on_move(old, new)
+                {
                     return Ok(true);
                 }
                 let image = self.image(record, new)?;
@@ -193,7 +200,7 @@ impl Feed<'_> {
             // The current rights decide whether a dynamic membership shows, even for `before`.
             let guesses_groups = self.presenter.tests_groups && self.rights_depend.on_values;
             let guesses_match = is_guess || may_cross && (guesses_groups || kind == RecordKind::Rename);
-            let dn = if self.rights_depend_on_groups() { "" } else { old_dn };
+            let dn = if self.rights_depend_on_others() { "" } else { old_dn };
             return Ok(match before {
                 Standing::OutOfScope => Update::None,
                 _ if guesses_rights => Update::Left { dn: "" },
@@ -208,7 +215,7 @@ impl Feed<'_> {
             return Ok(Update::None);
         }
         let mut picker = std::mem::take(&mut self.picker);
-        let large = self.show(record, &image, (&record.dn, new), |shown| {
+        let (large, _) = self.show(record, &image, (&record.dn, new), |shown| {
             self.presenter.encode(shown, &record.dn, &mut picker, &mut 0)
         })?;
         self.picker = picker;
@@ -218,6 +225,15 @@ impl Feed<'_> {
             None if kind == RecordKind::Delete => Update::Deleted { attributes },
             None => Update::Present { attributes, is_new: kind == RecordKind::Add || before != Standing::InResult },
         })
+    }
+
+    /// Returns whether `change` may alter what the client can read of other entries.
+    fn changes_rights(&self, change: &ParsedChange) -> bool {
+        let (depends, schema) = (&self.rights_depend, self.view.schema());
+        depends.on_client_name && {
+            let change = ClientChange { change, client: self.presenter.asker.name(), schema };
+            change.renames_client() || depends.on_change(&change, schema)
+        }
     }
 
     /// Returns whether a modify or rename can have moved the entry into or out of the result.
@@ -235,6 +251,10 @@ impl Feed<'_> {
 
     fn rights_depend_on_groups(&self) -> bool {
         self.rights_depend.on_values && self.view.config.access_uses_groups
+    }
+
+    fn rights_depend_on_others(&self) -> bool {
+        self.rights_depend_on_groups() || self.rights_depend.on_neighbours()
     }
 
     /// Returns whether the filter has an item other than `(objectClass=*)`.
@@ -271,14 +291,10 @@ impl Feed<'_> {
         }
         let is_recorded = image.source == Source::Record;
         let is_empty = is_recorded && record.kind() == RecordKind::Modify;
-        // The groups tell nothing about a former name, or about the time of recorded values.
-        if self.rights_depend_on_groups() && (is_recorded || image.current_dn.as_deref() != Some(dn))
-            || self.rights_depend.on_values && is_empty
-            || image.gaps.iter().any(|gap| self.rights_depend_on(*gap))
-        {
+        if self.rights_depend.on_values && is_empty || image.gaps.iter().any(|gap| self.rights_depend_on(*gap)) {
             return Ok(Standing::Unknown);
         }
-        let standing = self.show(record, image, (dn, name), |shown| {
+        let (standing, may_show_more) = self.show(record, image, (dn, name), |shown| {
             if !shown.rights.entry.has(Rights::READ) {
                 return Ok(Some(Standing::Hidden));
             }
@@ -306,8 +322,9 @@ impl Feed<'_> {
                 true => Standing::InResult,
                 false => Standing::Mismatch,
             }))
-        });
-        standing?.ok_or_else(too_costly)
+        })?;
+        let standing = standing.ok_or_else(too_costly)?;
+        Ok(if may_show_more && standing != Standing::InResult { Standing::Unknown } else { standing })
     }
 
     /// Subentries are visible only on request, as in a search.
@@ -316,18 +333,26 @@ impl Feed<'_> {
         self.request.subentries.map_or(!is_subentry || self.request.scope == Scope::Base, |only| only == is_subentry)
     }
 
+    /// Calls `read` with the rights that the client certainly had. Also returns whether it may
+    /// have had more.
     fn show<T>(
         &self,
         record: &ChangeRecord,
         image: &Image,
         (dn, name): Named<'_>,
         read: impl FnOnce(&Shown<'_>) -> Result<T, DirectoryError>,
-    ) -> Result<T, DirectoryError> {
+    ) -> Result<(T, bool), DirectoryError> {
         let id = record.entry_id;
         let entry = stored::parse(id, &image.bytes)?;
         let values = FullEntry::new(&self.view.store, &self.view.config.schema, id, &entry);
         let subject = Subject { id: Some(id), dn: &|| Ok(dn.to_owned()), values: &values };
-        let rights = self.presenter.asker.on_with_name(&subject, name)?;
+        // Other entries tell nothing about a former name, or about the time of recorded values.
+        let is_former = image.source == Source::Record || image.current_dn.as_deref() != Some(dn);
+        let (rights, may_be_more) = if is_former && self.rights_depend_on_others() {
+            self.presenter.asker.on_former(&subject).map(|former| (former.least, former.may_be_more))?
+        } else {
+            (self.presenter.asker.on_with_name(&subject, name)?, false)
+        };
         values.failure().map_or(Ok(()), Err)?;
         read(&Shown {
             id,
@@ -336,6 +361,7 @@ impl Feed<'_> {
             rights: &rights,
             is_deleted: image.source == Source::Record,
         })
+        .map(|read| (read, may_be_more))
     }
 
     /// Builds the entry for `record`. It combines a former name with later values only if that
@@ -353,7 +379,7 @@ impl Feed<'_> {
             let now = asker.on_id(record.entry_id)?;
             self.rights_depend.on_values
                 || self.presenter.depends_on_groups()
-                || !self.show(record, &image, (&record.dn, new), |then| Ok(now.shows_all_of(then.rights)))?
+                || !self.show(record, &image, (&record.dn, new), |then| Ok(now.shows_all_of(then.rights)))?.0
         };
         if may_reveal { Image::recorded(self.view.schema(), record, image.current_dn) } else { Ok(image) }
     }

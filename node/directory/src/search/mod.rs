@@ -13,6 +13,7 @@
 //! * `decoy` and `password_rules`, which serve logins and password changes.
 //! * `sort` and `dereference`, for the controls of those names.
 //! * `authorize`, which maps names to identities and decides who may act as whom.
+//! * `feed`, `image` and `touched`, for searches that follow changes.
 //! * `walk`, which traverses a subtree for a dump.
 
 pub(crate) mod account;
@@ -49,4 +50,5 @@ pub(crate) mod sort;
 mod special;
 mod spelling;
 pub(crate) mod strategy;
+mod touched;
 pub(crate) mod walk;

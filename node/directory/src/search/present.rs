@@ -95,6 +95,11 @@ impl<'a> Presenter<'a> {
         }
     }
 
+    /// Returns whether the answer has `entryDN`, which changes when an ancestor moves.
+    pub(super) fn shows_entry_dn(&self) -> bool {
+        self.view.schema().attribute_id(b"entryDN").is_some_and(|id| self.wants_operational(id))
+    }
+
     /// Returns whether a change of a group can change the result for its members.
     pub(super) fn depends_on_groups(&self) -> bool {
         self.tests_groups

@@ -57,6 +57,10 @@ pub struct Follower {
     /// Set if the client already has entries, which a present phase may rename.
     order: Option<ParentsFirst>,
     position: Position,
+    /// The last log entry that the replay has read to its end.
+    replayed: Option<Mark>,
+    /// The updates that the probe has found in the log entry at `position`.
+    probed: u64,
     /// The log index up to which the client has everything.
     pub caught_up: u64,
     /// It has caught up, and had nothing to send. A persistent search never pauses, because it
@@ -111,6 +115,8 @@ impl Follower {
             view,
             order,
             position,
+            replayed: None,
+            probed: 0,
             caught_up: 0,
             may_pause: false,
             cookie_sent: Instant::now(),
@@ -145,7 +151,11 @@ impl Follower {
         self.may_pause = matches!((&halt, &self.protocol), (Halt::CaughtUp, Protocol::Sync { .. }))
             && connection.output.len() == output_before;
         match (halt, self.stage) {
-            (Halt::SizeLimit, _) => return Err(Answer::size_limit()),
+            (Halt::SizeLimit, _) => {
+                // The next attempt must get further, even if no update has carried a cookie.
+                self.replayed.into_iter().for_each(|mark| self.send_cookie(connection, mark));
+                return Err(Answer::size_limit());
+            }
             (Halt::Large(bytes), _) => return Ok(Slice::large(bytes)),
             (Halt::NeedsRefresh, Stage::Persist) => return Err(Answer::refresh_required()),
             (Halt::NeedsRefresh, _) => (self.stage, self.position) = (Stage::Content, history.head.end()),
@@ -155,7 +165,10 @@ impl Follower {
             (Halt::CaughtUp, Stage::Probe(mark)) => (self.stage, self.position) = (Stage::Replay, mark.end()),
             (Halt::CaughtUp, Stage::Persist) => {
                 self.caught_up = view.applied_index();
-                self.renew_cookie(connection, history.head);
+                if self.cookie_sent.elapsed() >= limits::FOLLOW_TICK {
+                    // A cookie that stays behind would expire.
+                    self.send_cookie(connection, history.head);
+                }
                 return Ok(Slice::Waiting);
             }
             (Halt::CaughtUp, _) => return Ok(self.end_refresh(connection, history.head)),
@@ -199,7 +212,7 @@ impl Follower {
 
     /// Reads the history for one slice, and sends the updates unless it only probes.
     fn pass(&mut self, connection: &mut Connection, view: &ReadView, began: Instant) -> Result<Halt, OpError> {
-        let Follower { query, protocol, stage, position, .. } = self;
+        let Follower { query, protocol, stage, position, replayed, probed, .. } = self;
         let (full, output, id) = (connection.server.unsent.share(), &mut connection.output, query.message_id);
         let (selection, mut sent) = (query.selection(), 0);
         let halt = view.with_feed(&query.request(&selection), &connection.identity, |feed| {
@@ -208,7 +221,19 @@ impl Follower {
                 if query.for_replica && *stage != Stage::Replay && feed.needs_refresh(&change)? {
                     return Ok(Halt::NeedsRefresh);
                 }
-                let update = if let Stage::Probe(_) = stage { Update::None } else { feed.update(&change)? };
+                let update = if let Stage::Probe(_) = stage {
+                    // No cookie lies within a log entry, so a replay would never get past one that
+                    // exceeds the size limit.
+                    if let Some(limit) = query.size_left {
+                        *probed += u64::from(feed.update(&change)? != Update::None);
+                        if *probed > limit {
+                            return Ok(Halt::NeedsRefresh);
+                        }
+                    }
+                    Update::None
+                } else {
+                    feed.update(&change)?
+                };
                 match (&update, &mut *protocol) {
                     (Update::None, _) => {}
                     (Update::Large(bytes), _) => return Ok(Halt::Large(*bytes)),
@@ -234,6 +259,9 @@ impl Follower {
                     }
                 }
                 *position = at;
+                if at == at.mark.end() {
+                    (*replayed, *probed) = ((*stage == Stage::Replay).then_some(at.mark), 0);
+                }
                 if output.len() >= full || began.elapsed() >= limits::SEARCH_SLICE {
                     return Ok(Halt::Paused);
                 }
@@ -245,11 +273,10 @@ impl Follower {
         halt
     }
 
-    /// Moves the cookie past changes that the client was not told about, so that it cannot expire.
-    fn renew_cookie(&mut self, connection: &mut Connection, head: Mark) {
+    /// Moves the cookie past changes that the client was not told about.
+    fn send_cookie(&mut self, connection: &mut Connection, head: Mark) {
         if let Protocol::Sync { cookie, .. } = &mut self.protocol
             && cookie.mark != Some(head)
-            && self.cookie_sent.elapsed() >= limits::FOLLOW_TICK
         {
             notify::sync_info(
                 &mut connection.output,

@@ -11,13 +11,26 @@ const LEFT: &str = "o=left,dc=example,dc=com";
 const RIGHT: &str = "o=right,dc=example,dc=com";
 const DYNAMIC: &str = "cn=dynamic,dc=example,dc=com";
 /// Each of these restricts Ann. Bob may read everything.
-const RULES: [&str; 6] = [
+const RULES: [&str; 8] = [
     r#"dn.subtree="o=right,dc=example,dc=com" by * none"#,
     r#"dn.subtree="o=right,dc=example,dc=com" attrs=street by * none"#,
     "filter=(description=d1) by * none",
     "filter=(userPassword=*) by * none",
     "filter=(memberOf=cn=group,dc=example,dc=com) by * none",
     r#"dn.regex=".,ou=n1," by * none"#,
+    "filter=(memberOf=cn=group,dc=example,dc=com) attrs=street by * none",
+    r#"filter=(ou=*) by set="this/description & [d1]" none by * read"#,
+];
+/// These read other entries, as they are now. A client that lags can thus see former values that
+/// it could not read at their time. So persistent searches do not lag here, and replicas probe
+/// first.
+const LOOKUP_RULES: [&str; 6] = [
+    r#"filter=(ou=*) by set="this/description & user/description" read"#,
+    r#"filter=(ou=*) by set="this/seeAlso/description & [d1]" none by * read"#,
+    r#"filter=(ou=*) by set="[cn=group,dc=example,dc=com]/member & this" none by * read"#,
+    r#"filter=(ou=*) by set="[cn=group,dc=example,dc=com]/member & this" read"#,
+    r#"dn.children="o=right,dc=example,dc=com" by group="cn=group,dc=example,dc=com" read"#,
+    r#"dn.regex="(ou=[^,]+,o=[^,]+,dc=example,dc=com)$" by group/organizationalUnit/seeAlso.expand="$1" none by * read"#,
 ];
 
 type Attributes = BTreeSet<(String, String)>;
@@ -103,6 +116,26 @@ impl<'a> Replica<'a> {
         }
     }
 
+    /// Reads the whole result again if a change ahead requires it, as a node does for a cookie.
+    fn probe(&mut self, node: &Node) {
+        let (view, mut position, ask) = (node.view(), self.position, &self.ask);
+        let needs_refresh = ask.with_request(|request| {
+            view.with_feed(request, &ask.identity, |feed| {
+                while let Some(change) = view.next_parsed_change(position)? {
+                    if feed.needs_refresh(&change)? {
+                        return Ok(true);
+                    }
+                    position = change.at;
+                }
+                Ok(false)
+            })
+        });
+        if needs_refresh.unwrap() {
+            (self.content, self.position) = (result(&view, ask), head(node));
+            self.refreshes += 1;
+        }
+    }
+
     /// Reads up to `limit` records, and compares the copy if no more are left.
     fn follow(&mut self, node: &Node, limit: usize, readable: &Readable) {
         let (view, ask) = (node.view(), self.ask.clone());
@@ -142,7 +175,7 @@ fn change(node: &mut Node, random: &mut Random) -> Result<Done, OpError> {
     let (rdn, street) = (format!("ou=n{}", random.below(5)), format!("s{}", node.log.len()));
     let description = format!("d{}", random.below(3));
     let (dn, other) = (*random.pick(&units).unwrap_or(&""), *random.pick(&units).unwrap_or(&""));
-    match random.below(if units.is_empty() { 1 } else { 20 }) {
+    match random.below(if units.is_empty() { 1 } else { 22 }) {
         0..=3 if units.len() < 10 => node.add(
             &format!("{rdn},{parent}"),
             &[("objectClass", &["organizationalUnit"]), ("description", &[&description]), ("street", &[&street])],
@@ -150,15 +183,21 @@ fn change(node: &mut Node, random: &mut Random) -> Result<Done, OpError> {
         0..=5 => node.delete(dn),
         6..=9 => node.rename(dn, &rdn, !random.one_in(4), random.one_in(2).then_some(parent)),
         10..=12 => node.modify(dn, &[(Replace, "description", &[&description]), (Replace, "street", &[&street])]),
-        13 => node.modify(dn, &[(Replace, "seeAlso", &[other])]),
+        13 => node.modify(dn, &[(Replace, "seeAlso", &[if random.one_in(2) { other } else { ANN }])]),
         14 | 15 => node.modify(dn, &[(Replace, "userPassword", &["{SSHA}x"][..random.below(2)])]),
-        16 => node.modify(GROUP, &[(Replace, "member", &[dn, DYNAMIC])]),
+        16 => node.modify(GROUP, &[(Replace, "member", &[dn, DYNAMIC, ANN][..2 + random.below(2)])]),
+        17 => node.modify(ANN, &[(Replace, "description", &[&description])]),
+        18 if random.one_in(2) => delete::prepare(&node.view(), &ADMIN, DeleteRequest { dn: dn.into(), subtree: true })
+            .and_then(|command| node.run(command)),
         _ => node.modify(dn, &[(Replace, "street", &[&street])]),
     }
 }
 
 fn directory(rule: &str) -> Node {
     let mut node = two_people();
+    if rule.contains("set=") {
+        node.raise_to(4);
+    }
     for dn in [LEFT, RIGHT] {
         node.add(dn, &[("objectClass", &["organization"])]).unwrap();
     }
@@ -172,7 +211,8 @@ fn directory(rule: &str) -> Node {
     node
 }
 
-fn run(rule: &str, random: &mut Random) {
+/// Returns the number of replicas that have got both updates and a refresh.
+fn run(rule: &str, random: &mut Random) -> usize {
     let (mut node, mut readable) = (directory(rule), Readable::new());
     let unit = format!("ou=n0,{LEFT}");
     let chains = [
@@ -193,30 +233,33 @@ fn run(rule: &str, random: &mut Random) {
     asks.extend(asks.clone().into_iter().map(|ask| Ask { identity: node.user(ANN), ..ask }));
     asks.extend([Ask { base: &unit, ..all.clone() }, Ask { identity: node.user(BOB), ..all }]);
     let mut replicas: Vec<_> = asks.into_iter().map(|ask| Replica::new(&node, ask)).collect();
-    for _ in 0..STEPS {
+    let has_lookups = LOOKUP_RULES.contains(&rule);
+    for step in 1..=STEPS {
         let _ = change(&mut node, random);
         for (id, (dn, attributes)) in result(&node.view(), &Ask { identity: node.user(ANN), ..Ask::default() }) {
             readable.extend(attributes.into_iter().map(|(_, value)| value).chain([dn]).map(|text| (id, text)));
         }
         for replica in &mut replicas {
-            if random.one_in(7) {
-                replica.follow(&node, random.below(24), &readable);
+            let is_due = step == STEPS || has_lookups && !replica.ask.for_replica;
+            if is_due || random.one_in(7) {
+                if has_lookups && replica.ask.for_replica {
+                    replica.probe(&node);
+                }
+                replica.follow(&node, if is_due { usize::MAX } else { random.below(24) }, &readable);
             }
         }
     }
-    replicas.iter_mut().for_each(|replica| replica.follow(&node, usize::MAX, &readable));
     assert_eq!(replicas[0].refreshes, 0, "a whole copy needs no second transfer");
     assert_eq!(replicas.last().unwrap().refreshes, 0, "Bob never reaches the rule");
-    assert!(replicas.iter().filter(|own| own.updates > 0 && own.refreshes > 0).count() > 10);
+    replicas.iter().filter(|own| own.updates > 0 && own.refreshes > 0).count()
 }
 
 #[test]
 fn replicas_equal_the_search_result_and_learn_nothing_hidden() {
     for mut random in seeds() {
-        for rule in RULES {
-            println!("{rule}");
-            run(rule, &mut random);
-        }
+        let rules = RULES.into_iter().chain(LOOKUP_RULES).inspect(|rule| println!("{rule}"));
+        let exercised: usize = rules.map(|rule| run(rule, &mut random)).sum();
+        assert!(exercised > 10 * (RULES.len() + LOOKUP_RULES.len()), "{exercised}");
     }
 }
 
@@ -229,6 +272,56 @@ fn new_access_rules_refresh_only_restricted_replicas() {
     for (refreshes, mut replica) in replicas.into_iter().enumerate() {
         replica.follow(&node, usize::MAX, &Readable::new());
         assert_eq!(replica.refreshes, refreshes);
+    }
+}
+
+#[test]
+fn a_replica_reads_everything_again_only_if_its_rights_may_have_changed() {
+    let refreshes = |rule: &str, change: &dyn Fn(&mut Node) -> Result<Done, OpError>| {
+        let mut node = directory(rule);
+        let mut replica = Replica::new(&node, Ask { identity: node.user(ANN), for_replica: true, ..Ask::default() });
+        change(&mut node).unwrap();
+        replica.probe(&node);
+        replica.refreshes > 0
+    };
+    let joins = |member| move |node: &mut Node| node.modify(GROUP, &[(Add, "member", &[member])]);
+    let [readers, writers] =
+        ["none", "read"].map(|rest| format!("attrs=cn by group=\"{GROUP}\" write by users {rest}"));
+    assert!(refreshes(&readers, &joins(ANN)));
+    assert!(!refreshes(&readers, &joins(BOB)));
+    assert!(!refreshes(&writers, &joins(ANN)));
+    assert!(!refreshes(&readers, &|node| node
+        .add(&format!("cn=other,{TOP}"), &[("objectClass", &["groupOfNames"]), ("member", &[ANN])])));
+    assert!(refreshes(&writers, &|node| node.rename(ANN, "uid=eve", true, None)));
+    assert!(!refreshes(&writers, &|node| node.rename(BOB, "uid=eve", true, None)));
+}
+
+#[test]
+fn a_deletion_is_reported_with_what_every_outcome_of_the_rules_shows() {
+    let member = format!("filter=(memberOf={GROUP})");
+    for (rule, expected) in [
+        (format!("{member} attrs=sn by * none"), "without sn"),
+        (format!("{member} by * none"), "by UUID"),
+        (format!("dn=\"{BOB}\" by * none\naccess to {member} by * none"), "not at all"),
+        (format!("* by set=\"[{GROUP}]/member & this\" write by users read"), "whole"),
+    ] {
+        let mut node = directory(&rule);
+        let (before, ann) = (head(&node), node.user(ANN));
+        node.delete(BOB).unwrap();
+        let view = node.view();
+        let deletion = view.next_parsed_change(before).unwrap().unwrap();
+        let reported = Ask::default().with_request(|request| {
+            view.with_feed(request, &ann, |feed| {
+                Ok(match feed.update(&deletion)? {
+                    Update::Deleted { attributes } if pairs(attributes).iter().any(|own| own.0 == "sn") => "whole",
+                    Update::Deleted { .. } => "without sn",
+                    Update::Left { dn: "" } => "by UUID",
+                    Update::None => "not at all",
+                    other => panic!("{other:?}"),
+                })
+            })
+        });
+        assert_eq!(reported, Ok(expected), "{rule}");
     }
 }
 
