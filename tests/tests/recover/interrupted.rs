@@ -118,11 +118,13 @@ fn a_failed_recovery_does_not_install_a_bulk_load_in_the_old_store() {
     assert!(!node.admin(&["load", &file(node, "input.ldif", people(IN_STORE))]).status.success());
     wait_until("the node is killed", || node.has_exited());
     node.kill();
-    let before = node.admin_ok(&["check"]);
+    let check =
+        || Vec::from_iter(node.admin_ok(&["check"]).lines().filter(|own| !own.starts_with("time")).map(str::to_owned));
+    let before = check();
 
     let full = failing("/^mkdir", Some(&data.join("recovering/store")), FULL_DISK, 1);
     fails(&behind(full, node, RECOVER).output().unwrap(), "nothing was changed");
-    assert_eq!(node.admin_ok(&["check"]), before);
+    assert_eq!(check(), before);
     has(&text(&run(node, RECOVER)), "the only member of a new cluster");
     serves(&mut cluster, IN_STORE);
 }
