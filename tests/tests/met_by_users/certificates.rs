@@ -177,11 +177,18 @@ fn a_revocation_list_bars_client_certificates_and_intermediate_authorities() {
     let ca = |action: &str| openssl(node, &format!("ca -config ca.conf -cert root.crt -keyfile root.key {action}"));
     ca("-revoke lost.crt");
     ca("-revoke branch.crt");
-    let root = std::fs::read(node.directory.join("root.crt")).unwrap();
-    file(node, "clients.crt", [root, ca("-gencrl -crldays 1")].concat());
-    signal(node.pid(), Signal::HUP);
-    eventually(node, |_| !connects("lost"));
-    assert_eq!(["kept", "below"].map(connects), [true, false]);
+    ca("-gencrl -crldays 1 -out root.crl");
+    let reload = |content: &[u8], admits_lost: bool| {
+        file(node, "clients.crt", content);
+        signal(node.pid(), Signal::HUP);
+        eventually(node, |_| connects("lost") == admits_lost);
+    };
+    for [root_form, list_form] in [["PEM", "PEM"], ["PEM", "DER"], ["DER", "PEM"], ["DER", "DER"]] {
+        let root = openssl(node, &format!("x509 -in root.crt -outform {root_form}"));
+        reload(&root, true);
+        reload(&[root, openssl(node, &format!("crl -in root.crl -outform {list_form}"))].concat(), false);
+        assert_eq!(["kept", "below"].map(connects), [true, false]);
+    }
 }
 
 #[test]

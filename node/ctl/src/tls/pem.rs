@@ -6,7 +6,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 use crate::text_file;
 
@@ -15,6 +15,8 @@ const ENCRYPTED: &str = "the key is encrypted; remove the passphrase with \"open
 const PKCS7: &str = "this is a PKCS#7 bundle; convert it with \"openssl pkcs7 -print_certs -in FILE -out NEW\"";
 /// The start of every PKCS object identifier, 1.2.840.113549.1, in DER.
 const PKCS: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01";
+/// The first byte of a certificate or a revocation list in DER.
+const SEQUENCE: u8 = 0x30;
 /// A container names its type within this many bytes.
 const HEADER_BYTES: usize = 32;
 
@@ -75,17 +77,47 @@ fn blocks(content: &[u8]) -> Result<Vec<Block>, String> {
     open.map_or(Ok(blocks), |unfinished| Err(unfinished.damaged()))
 }
 
+/// A file without the certificates and revocation lists that it has in DER, and those.
+#[derive(Default)]
+struct Parts<'a> {
+    text: Vec<u8>,
+    certificates: Vec<&'a [u8]>,
+    lists: Vec<&'a [u8]>,
+}
+
+impl Parts<'_> {
+    /// People join files with `cat`, so DER may begin wherever another file could have ended.
+    fn of(content: &[u8]) -> Parts<'_> {
+        if container(content).is_some() {
+            return Parts { text: content.to_vec(), ..Parts::default() };
+        }
+        let (mut parts, mut rest, mut may_begin) = (Parts::default(), content, true);
+        while let Some((byte, tail)) = rest.split_first() {
+            let (found, after) = if !may_begin || *byte != SEQUENCE {
+                (None, tail)
+            } else if let Ok((after, _)) = X509Certificate::from_der(rest) {
+                (Some(&mut parts.certificates), after)
+            } else if let Ok((after, _)) = CertificateRevocationList::from_der(rest) {
+                (Some(&mut parts.lists), after)
+            } else {
+                (None, tail)
+            };
+            may_begin = found.is_some() || matches!(byte, b'\n' | b'-');
+            match found {
+                Some(found) => found.push(&rest[..rest.len() - after.len()]),
+                None => parts.text.push(*byte),
+            }
+            rest = after;
+        }
+        parts
+    }
+}
+
 /// Returns the certificates in a file. Fails if there are none.
 pub(super) fn certificates(content: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let (mut found, mut rest) = (Vec::new(), content);
-    while let Ok((after, _)) = X509Certificate::from_der(rest) {
-        found.push(CertificateDer::from(rest[..rest.len() - after.len()].to_vec()));
-        rest = after;
-    }
-    if !found.is_empty() && rest.trim_ascii().is_empty() {
-        return Ok(found);
-    }
-    let (blocks, binary) = (blocks(rest)?, found.len());
+    let Parts { text, certificates, .. } = Parts::of(content);
+    let mut found: Vec<CertificateDer<'static>> = certificates.into_iter().map(|der| der.to_vec().into()).collect();
+    let blocks = blocks(&text)?;
     for block in &blocks {
         if matches!(block.label.as_str(), "CERTIFICATE" | "X509 CERTIFICATE" | "X.509 CERTIFICATE") {
             let der = block.der()?;
@@ -93,16 +125,17 @@ pub(super) fn certificates(content: &[u8]) -> Result<Vec<CertificateDer<'static>
             found.push(der.into());
         }
     }
-    if found.len() == binary { Err(missing("certificate", rest, &blocks)) } else { Ok(found) }
+    // Anything else after DER is probably a certificate that was cut off.
+    let has_remains = blocks.is_empty() && !text.trim_ascii().is_empty();
+    if found.is_empty() || has_remains { Err(missing("certificate", &text, &blocks)) } else { Ok(found) }
 }
 
-/// Returns the certificate revocation lists in a PEM file, in DER.
+/// Returns the certificate revocation lists in a file, in DER.
 pub(super) fn revocation_lists(content: &[u8]) -> Result<Vec<Vec<u8>>, String> {
-    let mut rest = content;
-    while let Ok((after, _)) = X509Certificate::from_der(rest) {
-        rest = after;
-    }
-    blocks(rest)?.iter().filter(|block| block.label == "X509 CRL").map(Block::der).collect()
+    let Parts { text, lists, .. } = Parts::of(content);
+    let blocks = blocks(&text)?;
+    let in_pem = blocks.iter().filter(|block| block.label == "X509 CRL").map(Block::der);
+    lists.into_iter().map(|der| Ok(der.to_vec())).chain(in_pem).collect()
 }
 
 /// Returns the first private key in a file.
