@@ -207,7 +207,7 @@ async fn join(inner: &Inner, address: &str) -> Result<Step, String> {
         let request = wire::JoinRequest { member: Some(member_to_wire(&member)) };
         let reply = match tokio::time::timeout(JOIN_TIMEOUT, client.join(request)).await {
             Ok(Ok(reply)) => reply.into_inner(),
-            Ok(Err(status)) => return Err(status.message().to_owned()),
+            Ok(Err(status)) => return Err(format!("asking {address} to join failed: {}", status.message())),
             Err(_) => return Err("the leader did not answer the request to join".into()),
         };
         match need(reply.result, "result").map_err(|e| e.to_string())? {

@@ -184,5 +184,5 @@ async fn await_join(shared: &Shared, address: &str) -> Option<String> {
 }
 
 fn why_not_joined(node: &NodeStatus) -> String {
-    format!("{}; its cluster.peers must list members that it can reach", node.trouble)
+    format!("{}; if that lasts, check that its cluster.peers lists members that it can reach", node.trouble)
 }

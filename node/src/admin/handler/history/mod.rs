@@ -31,7 +31,7 @@ const LDIF_BYTES_MAX: usize = 256 << 10;
 const COOKIE_OUT_OF_REACH: &str = "the history no longer reaches this cookie, or the cookie is from another \
     directory; start again without --after, and raise history.days or history.mib to keep more";
 const BACKUP_OUT_OF_REACH: &str = "the history no longer reaches this backup, or the backup is from another \
-    directory or newer than this node's data; use another backup, or select the changes with --since";
+    directory or newer than this node's data; try another node or backup, or select the changes with --since";
 
 pub type Replies = ReceiverStream<Result<HistoryReply, Status>>;
 type Sender = mpsc::Sender<Result<HistoryReply, Status>>;

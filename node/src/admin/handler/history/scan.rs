@@ -69,6 +69,8 @@ pub struct Scan {
     pass: Pass,
     /// Whether the replies tell the caller where to continue.
     sends_cookies: bool,
+    /// The caller has the changes up to this log index already, as in a backup.
+    known_index: u64,
     /// The position of the first two passes.
     ahead: Position,
     /// The position of the selection.
@@ -102,6 +104,7 @@ impl Scan {
             ldif,
             is_watch: false,
             sends_cookies: false,
+            known_index: 0,
             ahead: Position::default(),
             after,
             has_begun: false,
@@ -116,7 +119,12 @@ impl Scan {
 
     /// Like [`Scan::list`], but fails rather than skip a change that the history drops meanwhile.
     pub fn resume(selector: Selector, after: Position, head: Mark, ldif: HistoryLdif) -> Scan {
-        Scan { sends_cookies: true, has_begun: true, ..Scan::list(selector, after, head, ldif) }
+        Scan {
+            sends_cookies: true,
+            has_begun: true,
+            known_index: after.mark.index,
+            ..Scan::list(selector, after, head, ldif)
+        }
     }
 
     /// Without `after`, the watch begins with the oldest change.
@@ -209,9 +217,11 @@ impl Scan {
     ) -> Result<(), Status> {
         let reverts = self.ldif == HistoryLdif::Revert;
         if record.cause() == Cause::Reference {
+            // A restored directory finishes the updates that were under way at its backup.
+            let is_made_anyway = !reverts && record.caused_by <= self.known_index;
             if reverts && self.causes.include_deletion_for(&record, view.schema()) {
                 self.to_revert.push(self.after);
-            } else if is_selected && !self.causes.explain(&record) {
+            } else if is_selected && !is_made_anyway && !self.causes.explain(&record) {
                 out.bytes += message::size(&record);
                 let why =
                     format!("left out, because it follows from change {}, which is not selected", record.caused_by);
