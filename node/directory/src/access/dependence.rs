@@ -18,6 +18,9 @@ pub(crate) trait Touched {
     fn concerns_client(&self) -> bool;
     /// Returns whether some DN has gained or lost values of `attribute`.
     fn changes(&self, attribute: AttrId) -> bool;
+    /// Returns whether a changed value of `attribute` may name the client, or an entry that has
+    /// this attribute too.
+    fn changes_chain(&self, attribute: AttrId) -> bool;
     /// Returns whether the client may have joined or left a group of this kind.
     fn changes_membership(&self, class: &str, attribute: &str) -> bool;
 }
@@ -115,7 +118,7 @@ impl<'a> Dependence<'a> {
                     Holder::Named(dn) if !expand => NormDn::parse(dn, schema).is_some_and(|dn| change.concerns(&dn)),
                     Holder::Named(_) | Holder::Any => true,
                 };
-                is_holder && change.changes(id)
+                is_holder && if set.chain_to_user().is_some() { change.changes_chain(id) } else { change.changes(id) }
             }),
             _ => false,
         })

@@ -106,11 +106,10 @@ impl<'a, R: Records> Asker<'a, R> {
     /// Returns whether `condition` may look for the entry in the values of another one.
     fn may_read_reference(&self, condition: &WhoTest) -> bool {
         let (WhoTest::Set { set, .. }, lookup) = (condition, &self.client.lookup) else { return false };
-        set.is_of_entry()
-            && set.reads_from(&|holder, id| match holder {
-                Holder::This => lookup.groups.as_ref().is_some_and(|groups| id == groups.rules.member_of),
-                Holder::User => lookup.schema.attribute_by_id(id).is_some_and(|own| own.syntax.is_dn_valued()),
-                Holder::Named(_) | Holder::Any => true,
-            })
+        let is_member_of = |id| lookup.groups.as_ref().is_some_and(|groups| id == groups.rules.member_of);
+        set.reads_from(&|holder, id| match holder {
+            Holder::This => is_member_of(id),
+            _ => is_member_of(id) || !set.looks_for_user(lookup.schema),
+        })
     }
 }

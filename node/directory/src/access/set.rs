@@ -135,6 +135,32 @@ impl Set {
         })
     }
 
+    /// Returns the steps of `path` and of `user`, if the set is `path & user/...` or the reverse.
+    fn against_user(&self) -> Option<(&[Step], &[Step])> {
+        match self.paths.as_slice() {
+            [(_, Base::Set(_), _), _] | [_, (_, Base::Set(_), _)] => None,
+            [(_, _, path), ('&', Base::User, user)] | [(_, Base::User, user), ('&', _, path)] => Some((path, user)),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the set only looks for the client, by its DN or by a value that names no
+    /// other entry.
+    pub(super) fn looks_for_user(&self, schema: &Schema) -> bool {
+        let is_plain = |id| schema.attribute_by_id(id).is_some_and(|own| !own.syntax.is_dn_valued());
+        match self.against_user() {
+            Some((_, [])) => true,
+            Some((_, [Step::Attribute { id, repeats: false }])) => is_plain(*id),
+            _ => false,
+        }
+    }
+
+    /// Returns the attribute of a set such as `[DN]/member* & user`.
+    pub(super) fn chain_to_user(&self) -> Option<AttrId> {
+        let ([Step::Attribute { id, repeats: true }], []) = self.against_user()? else { return None };
+        Some(*id)
+    }
+
     /// Returns whether the set has elements, or `None` if finding out takes too long.
     pub(super) fn holds(&self, scene: &Scene<'_>) -> Result<Option<bool>, DirectoryError> {
         let mut work = Work(WORK_MAX);

@@ -231,7 +231,7 @@ impl Feed<'_> {
     fn changes_rights(&self, change: &ParsedChange) -> bool {
         let (depends, schema) = (&self.rights_depend, self.view.schema());
         depends.on_client_name && {
-            let change = ClientChange { change, client: self.presenter.asker.name(), schema };
+            let change = ClientChange { change, client: self.presenter.asker.name(), view: self.view };
             change.renames_client() || depends.on_change(&change, schema)
         }
     }

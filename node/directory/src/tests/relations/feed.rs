@@ -24,7 +24,9 @@ const RULES: [&str; 8] = [
 /// These read other entries, as they are now. A client that lags can thus see former values that
 /// it could not read at their time. So persistent searches do not lag here, and replicas probe
 /// first.
-const LOOKUP_RULES: [&str; 6] = [
+const LOOKUP_RULES: [&str; 8] = [
+    r#"filter=(ou=*) by set="this/seeAlso* & user" none by * read"#,
+    r#"dn.regex="^ou=.*" by set.expand="[cn=group,dc=example,dc=com]/member & [$0]" none by * read"#,
     r#"filter=(ou=*) by set="this/description & user/description" read"#,
     r#"filter=(ou=*) by set="this/seeAlso/description & [d1]" none by * read"#,
     r#"filter=(ou=*) by set="[cn=group,dc=example,dc=com]/member & this" none by * read"#,
@@ -195,7 +197,7 @@ fn change(node: &mut Node, random: &mut Random) -> Result<Done, OpError> {
 
 fn directory(rule: &str) -> Node {
     let mut node = two_people();
-    if rule.contains("set=") {
+    if rule.contains("by set") {
         node.raise_to(4);
     }
     for dn in [LEFT, RIGHT] {
@@ -292,6 +294,8 @@ fn a_replica_reads_everything_again_only_if_its_rights_may_have_changed() {
     assert!(!refreshes(&writers, &joins(ANN)));
     assert!(!refreshes(&readers, &|node| node
         .add(&format!("cn=other,{TOP}"), &[("objectClass", &["groupOfNames"]), ("member", &[ANN])])));
+    let nested = format!("* by set=\"[{GROUP}]/member* & user\" write by * break");
+    assert_eq!([ANN, GROUP, BOB].map(|member| refreshes(&nested, &joins(member))), [true, true, false]);
     assert!(refreshes(&writers, &|node| node.rename(ANN, "uid=eve", true, None)));
     assert!(!refreshes(&writers, &|node| node.rename(BOB, "uid=eve", true, None)));
 }
@@ -304,6 +308,7 @@ fn a_deletion_is_reported_with_what_every_outcome_of_the_rules_shows() {
         (format!("{member} by * none"), "by UUID"),
         (format!("dn=\"{BOB}\" by * none\naccess to {member} by * none"), "not at all"),
         (format!("* by set=\"[{GROUP}]/member & this\" write by users read"), "whole"),
+        ("* by set=\"this/manager/secretary & user\" none by users read".to_owned(), "whole"),
     ] {
         let mut node = directory(&rule);
         let (before, ann) = (head(&node), node.user(ANN));
