@@ -13,8 +13,8 @@ use crate::metrics::{Metrics, last_contact, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
 
-/// Each election that the target does not win stops writes, and a third one would fare no better.
-const FAILED_ELECTIONS_MAX: usize = 2;
+/// Each election that the target does not win stops writes. One with a slow disk may need a few.
+const FAILED_ELECTIONS_MAX: usize = 4;
 
 /// Returns the voter called `name`, or the best successor if the name is empty.
 fn target(running: &Running, metrics: &Metrics, name: &str) -> Result<u64, String> {
