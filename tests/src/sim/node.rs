@@ -149,9 +149,12 @@ impl Drop for Unanswered<'_> {
 struct Watched {
     node: Arc<SimNode>,
     machine: Arc<DirectoryMachine>,
+    /// Each snapshot that is being received holds a clone. Apply may install it to repair damage.
+    transfers: Arc<()>,
 }
 
 struct WatchedSink {
+    _transfer: Arc<()>,
     node: Arc<SimNode>,
     directory: Directory,
     sink: Box<dyn SnapshotSink>,
@@ -171,9 +174,10 @@ impl Machine for Watched {
             }
             return Ok(replies);
         }
+        let may_have_copy = self.node.repairs.load(Ordering::Relaxed) > 0 || Arc::strong_count(&self.transfers) > 1;
         for (entry, reply) in entries.iter().zip(&replies) {
-            if reply.is_empty() && self.node.repairs.load(Ordering::Relaxed) > 0 && self.node.history.has(entry) {
-                // A fetched copy already contained the entry.
+            if reply.is_empty() && may_have_copy && self.node.history.has(entry) {
+                // The copy already contained the entry.
                 self.node.history.see(&Event::Installed { node: self.node.number, index: entry.position.index });
             } else {
                 self.node.history.applied(self.node.number, entry, reply);
@@ -218,7 +222,12 @@ impl Machine for Watched {
     fn begin_install(&self) -> Result<Box<dyn SnapshotSink>, MachineError> {
         self.node.history.note(self.node.number, format_args!("receives a snapshot"));
         let directory = self.node.directory.lock().clone().ok_or_else(|| MachineError::new("the node has ended"))?;
-        Ok(Box::new(WatchedSink { node: self.node.clone(), directory, sink: self.machine.begin_install()? }))
+        Ok(Box::new(WatchedSink {
+            _transfer: self.transfers.clone(),
+            node: self.node.clone(),
+            directory,
+            sink: self.machine.begin_install()?,
+        }))
     }
 }
 
@@ -387,7 +396,7 @@ async fn live(
     let randomness = Arc::new(SimRandomness(Mutex::new(Rng::new(rng.next()))));
     let cluster = Cluster::start(
         options(node, disk, rng.next()),
-        Arc::new(Watched { node: node.clone(), machine: machine.clone() }),
+        Arc::new(Watched { node: node.clone(), machine: machine.clone(), transfers: Arc::default() }),
         Arc::new(SimNetwork(node.clone())),
         Arc::new(SimClock(node.clone())),
         randomness.clone(),
