@@ -4,11 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use bindery_ctl::text_file;
 use bindery_ctl::tls::{TlsError, certificates};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::validity;
+use crate::host::time::now_s;
 
 type Make<T> = Box<dyn Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync>;
 
@@ -16,8 +18,8 @@ pub struct Reloading<T> {
     files: Vec<PathBuf>,
     make: Make<T>,
     current: ArcSwap<T>,
-    /// A hash of the file contents from which `current` was built.
-    fingerprint: Mutex<u64>,
+    /// The state of the files from which `current` was built.
+    seen: Mutex<Seen>,
     /// Has its own lock, so that readers never wait for the disk.
     error: Mutex<Option<String>>,
 }
@@ -29,9 +31,9 @@ impl<T> Reloading<T> {
         files: Vec<PathBuf>,
         make: impl Fn(Option<&T>) -> Result<T, TlsError> + Send + Sync + 'static,
     ) -> Result<Reloading<T>, TlsError> {
-        let fingerprint = Mutex::new(fingerprint(&files));
+        let seen = Mutex::new(Seen::read(&files));
         let current = ArcSwap::from_pointee(make(None)?);
-        Ok(Reloading { files, make: Box::new(make), current, fingerprint, error: Mutex::default() })
+        Ok(Reloading { files, make: Box::new(make), current, seen, error: Mutex::default() })
     }
 
     pub fn current(&self) -> Arc<T> {
@@ -39,7 +41,7 @@ impl<T> Reloading<T> {
     }
 
     /// Rebuilds the value if a file has changed or a certificate in it has become valid, and
-    /// returns whether it did.
+    /// returns whether it did. Blocks while it reads the files.
     ///
     /// If that fails, for example because only one of two files has been replaced so far, the old
     /// value stays in use and the next call retries.
@@ -55,26 +57,46 @@ impl<T> Reloading<T> {
     }
 
     fn rebuild(&self) -> Result<bool, TlsError> {
-        let mut seen = self.fingerprint.lock();
-        // Hash before `make` reads the files, so that the next call detects a change in between.
-        let now = fingerprint(&self.files);
-        if now == *seen {
+        let mut seen = self.seen.lock();
+        if seen.is_current(&self.files) {
             return Ok(false);
         }
+        // Look before `make` reads the files, so that the next call detects a change in between.
+        let now = Seen::read(&self.files);
         self.current.store(Arc::new((self.make)(Some(&self.current()))?));
         *seen = now;
         Ok(true)
     }
 }
 
+struct Seen {
+    fingerprint: u64,
+    read_at_s: i64,
+    /// When each certificate becomes valid. A renewal may have been appended before that.
+    begins_s: Vec<i64>,
+}
+
+impl Seen {
+    fn read(files: &[PathBuf]) -> Seen {
+        let (fingerprint, read_at_s) = (fingerprint(files), now_s().cast_signed());
+        let found: Vec<_> = files.iter().flat_map(|file| certificates(file).unwrap_or_default()).collect();
+        Seen { fingerprint, read_at_s, begins_s: validity::beginnings_s(&found) }
+    }
+
+    /// Parses nothing, because a revocation list can have megabytes.
+    fn is_current(&self, files: &[PathBuf]) -> bool {
+        let now_s = now_s().cast_signed();
+        self.begins_s.iter().all(|begins_s| (*begins_s > now_s) == (*begins_s > self.read_at_s))
+            && fingerprint(files) == self.fingerprint
+    }
+}
+
 fn fingerprint(files: &[PathBuf]) -> u64 {
     let mut hash = Xxh3::new();
     for file in files {
-        let content = std::fs::read(file).unwrap_or_default();
+        let content = text_file::bytes(file).unwrap_or_default();
         hash.update(&(content.len() as u64).to_le_bytes());
         hash.update(&content);
-        // A renewal may have been appended to a file before it is valid.
-        hash.update(&validity::not_yet_valid(&certificates(file).unwrap_or_default()).to_le_bytes());
     }
     hash.digest()
 }

@@ -66,10 +66,9 @@ impl Validity {
     }
 }
 
-/// Counts the certificates whose validity begins in the future.
-pub fn not_yet_valid(certificates: &[CertificateDer<'_>]) -> usize {
-    let now_s = now_s().cast_signed();
-    certificates.chunks(1).filter(|one| Validity::of(one).is_ok_and(|own| own.begins_s > now_s)).count()
+/// Returns when the validity of each readable certificate begins.
+pub fn beginnings_s(certificates: &[CertificateDer<'_>]) -> Vec<i64> {
+    certificates.chunks(1).filter_map(|one| Some(Validity::of(one).ok()?.begins_s)).collect()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use super::certificates::{Certificates, InUse};
+use crate::host::background;
 use crate::host::time::now_s;
 
 /// How often the files are checked. SIGHUP triggers an immediate check.
@@ -27,13 +28,10 @@ pub async fn watch(certificates: Certificates, mut stop: tokio::sync::watch::Rec
     };
     let mut warned: Option<Instant> = None;
     loop {
-        let mut changed = false;
-        if let Some(tls) = &certificates.cluster {
-            changed |= log_refresh("cluster.tls", tls.reload_error(), tls.refresh());
-        }
-        if let Some(tls) = &certificates.ldap {
-            changed |= log_refresh("ldap.tls", tls.reload_error(), tls.refresh());
-        }
+        let changed = tokio::select! {
+            changed = refresh(certificates.clone()) => changed,
+            _ = stop.wait_for(|stop| *stop) => return,
+        };
         if changed || warned.is_none_or(|at| at.elapsed() >= DAY) {
             warn_about_expiry(&certificates);
             warned = Some(Instant::now());
@@ -42,6 +40,26 @@ pub async fn watch(certificates: Certificates, mut stop: tokio::sync::watch::Rec
             () = tokio::time::sleep(POLL_INTERVAL) => {}
             _ = hangup.recv() => tracing::info!("SIGHUP: checking the certificate files"),
             _ = stop.wait_for(|stop| *stop) => return,
+        }
+    }
+}
+
+/// Returns whether new certificates are in use. The files may be large, or on a mount that hangs.
+/// So they get a thread for which neither consensus nor a shutdown waits.
+async fn refresh(Certificates { cluster, ldap }: Certificates) -> bool {
+    if cluster.is_none() && ldap.is_none() {
+        return false;
+    }
+    let work = move || {
+        let cluster = cluster.is_some_and(|tls| log_refresh("cluster.tls", tls.reload_error(), tls.refresh()));
+        let ldap = ldap.is_some_and(|tls| log_refresh("ldap.tls", tls.reload_error(), tls.refresh()));
+        cluster || ldap
+    };
+    match background::start("certificates", work) {
+        Ok(changed) => changed.await.unwrap_or(false),
+        Err(error) => {
+            tracing::warn!(%error, "cannot check the certificate files for changes");
+            false
         }
     }
 }

@@ -192,6 +192,21 @@ fn a_revocation_list_bars_client_certificates_and_intermediate_authorities() {
 }
 
 #[test]
+fn a_certificate_file_that_hangs_stops_neither_writes_nor_a_shutdown() {
+    let mut cluster = ProcessCluster::start(ClusterOptions { tls: true, ..single() });
+    let key = cluster.certificates().join(&cluster.nodes[0].name).join("tls.key");
+    let node = &mut cluster.nodes[0];
+    let pipe = key.with_extension("pipe");
+    succeeds(&Command::new("mkfifo").arg(&pipe).output().unwrap(), "");
+    std::fs::rename(pipe, &key).unwrap();
+    signal(node.pid(), Signal::HUP);
+    // This returns once the node has opened the pipe. Its read then waits for data.
+    let _writer = std::fs::File::options().write(true).open(&key).unwrap();
+    Client::admin(node.ldap).unwrap().add_suffix().unwrap().ok();
+    assert!(node.stop().success());
+}
+
+#[test]
 fn certs_warns_about_a_foreign_authority_that_expires_first() {
     let cluster = ProcessCluster::start(single());
     let node = &cluster.nodes[0];
