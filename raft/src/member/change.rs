@@ -1,7 +1,7 @@
 //! Administrative membership changes and leadership transfers. Any node accepts them and forwards
 //! them to the leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 
 use bindery_proto::raft as wire;
@@ -24,6 +24,16 @@ use crate::types::Member;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a replaced leader has to answer. A healthy one learns of its successor in a heartbeat.
 const LAST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
+/// Each election that the target of a transfer does not win stops writes. One with a slow disk may
+/// need a few. The leader counts its own attempts, and the node that asks counts the leaders.
+pub(super) const FAILED_ELECTIONS_MAX: usize = 4;
+
+pub(super) fn never_elected(name: &str) -> String {
+    format!(
+        "the transfer has not succeeded, because {name} does not win the election; \"bindery status\" on that node \
+         shows whether it reaches the others and its certificate is valid"
+    )
+}
 
 /// Returns the id of the member called `name`.
 pub(super) fn named<'a>(mut members: impl Iterator<Item = (&'a u64, &'a Member)>, name: &str) -> Option<u64> {
@@ -85,12 +95,16 @@ impl Inner {
     async fn ask_leader(&self, change: Change, deadline: Instant) -> Result<u64, ChangeError> {
         // The leader that has received the change without answering. It may have made it.
         let mut silent = None;
+        // The terms whose leaders have failed to hand over to a named node.
+        let mut terms = BTreeSet::new();
         let failure = loop {
             let running = match self.wait_running(deadline).await {
                 Ok(running) => running,
                 Err(why) => break ChangeError::NoLeader { why },
             };
-            let outcome = match (running.leader(), &change) {
+            let (term, leader) = (running.metrics().current_term, running.leader());
+            let has_leader = leader != Leader::Unknown;
+            let outcome = match (leader, &change) {
                 // A second transfer would only move leadership on again.
                 (Leader::Me, Change::TransferTo(to)) if to.is_empty() && silent.is_some() => Outcome::Done(running.id),
                 (Leader::Other { id, .. }, Change::TransferTo(to))
@@ -107,6 +121,14 @@ impl Inner {
                 }
                 (Leader::Unknown, _) => Outcome::NoLeader("none is known".into()),
             };
+            if let (Change::TransferTo(to), Outcome::NoLeader(_)) = (&change, &outcome)
+                && has_leader
+                && !to.is_empty()
+                && terms.insert(term)
+                && terms.len() >= FAILED_ELECTIONS_MAX
+            {
+                return Err(ChangeError::Unknown { why: never_elected(to) });
+            }
             match outcome {
                 Outcome::Done(id) => return Ok(id),
                 Outcome::Refused(why) | Outcome::Copied(why) => break ChangeError::Refused { why },

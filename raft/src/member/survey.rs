@@ -23,21 +23,20 @@ struct Answer {
     /// `None` unless the node is a running member of this cluster.
     witness: Option<Witness>,
     membership: Option<StoredMembership>,
-    /// The node belongs to another cluster.
-    is_foreign: bool,
 }
 
 impl Answer {
     /// Returns the state of the given member, if this answer reveals it.
-    fn testimony(&self, id: u64, member: &Member) -> Option<Witness> {
+    fn testimony(&self, running: &Running, id: u64, member: &Member) -> Option<Witness> {
         let hello = &self.hello;
         if hello.node_id == id && hello.incarnation[..] == member.incarnation {
             return self.witness;
         }
         // Another data directory has replaced the member's. Its state is lost, so there is no
         // point in waiting for it.
+        let has_defected = !hello.cluster_id.is_empty() && hello.cluster_id != running.cluster_id[..];
         (hello.name == member.name && self.address == member.address)
-            .then(|| Witness { has_defected: self.is_foreign, ..Witness::default() })
+            .then(|| Witness { has_defected, ..Witness::default() })
     }
 }
 
@@ -82,7 +81,7 @@ impl Inner {
             .filter(|id| *id != running.id)
             .filter_map(|id| {
                 let member = membership.get_node(&id)?;
-                let testimonies = answers.iter().filter_map(|answer| answer.testimony(id, member));
+                let testimonies = answers.iter().filter_map(|answer| answer.testimony(running, id, member));
                 Some((id, testimonies.max_by_key(|witness| witness.last_log)?))
             })
             .collect();
@@ -98,14 +97,7 @@ impl Inner {
         let mut hello = self.greet(address, true).await.ok()?;
         let state = match hello.log_state.take() {
             _ if hello.cluster_id != running.cluster_id[..] => {
-                let is_foreign = !hello.cluster_id.is_empty();
-                return Some(Answer {
-                    address: address.to_owned(),
-                    hello,
-                    witness: None,
-                    membership: None,
-                    is_foreign,
-                });
+                return Some(Answer { address: address.to_owned(), hello, witness: None, membership: None });
             }
             Some(state) => state,
             None => self.log_state_by_pre_vote(running, hello.node_id, address).await?,
@@ -118,7 +110,7 @@ impl Inner {
             has_defected: false,
         };
         let membership = state.membership.map(stored_membership_from_wire).transpose().ok()?;
-        Some(Answer { address: address.to_owned(), hello, witness: Some(witness), membership, is_foreign: false })
+        Some(Answer { address: address.to_owned(), hello, witness: Some(witness), membership })
     }
 
     /// Queries a node of the first release, which does not send its log state. A pre-vote has no

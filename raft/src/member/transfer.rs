@@ -8,13 +8,10 @@ use std::collections::BTreeSet;
 use bindery_proto::raft::change_reply::Result as Outcome;
 use tokio::time::{Duration, Instant};
 
-use super::change::{POLL_INTERVAL, named};
+use super::change::{FAILED_ELECTIONS_MAX, POLL_INTERVAL, named, never_elected};
 use crate::metrics::{Metrics, last_contact, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
-
-/// Each election that the target does not win stops writes. One with a slow disk may need a few.
-const FAILED_ELECTIONS_MAX: usize = 4;
 
 /// Returns the voter called `name`, or the best successor if the name is empty.
 fn target(running: &Running, metrics: &Metrics, name: &str) -> Result<u64, String> {
@@ -75,11 +72,7 @@ impl Inner {
                 (Some(_), None) if Instant::now() >= next_try => {
                     terms.insert(metrics.current_term);
                     if terms.len() > FAILED_ELECTIONS_MAX {
-                        let name = running.member_name(target).unwrap_or_default();
-                        return Outcome::Unknown(format!(
-                            "the transfer has not succeeded, because {name} does not win the election; \"bindery \
-                             status\" on that node shows whether it reaches the others and its certificate is valid"
-                        ));
+                        return Outcome::Unknown(never_elected(&running.member_name(target).unwrap_or_default()));
                     }
                     next_try = Instant::now() + Duration::from_millis(self.options.election_ms.1);
                     if self.hand_to(running, target).await.is_err() {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bindery_raft::{
-    BarrierError, Clock, Cluster, FatalHandler, LogKind, Options, Peer, ProposeError, StartError, SystemClock,
+    BarrierError, Clock, Cluster, FatalHandler, LogKind, Network, Options, Peer, ProposeError, StartError, SystemClock,
     SystemRandomness, TcpNetwork, server,
 };
 use bytes::Bytes;
@@ -38,6 +38,7 @@ pub struct Node {
     pub machine: MemoryMachine,
     pub options: Options,
     pub clock: Arc<ShiftedClock>,
+    pub network: Arc<dyn Network>,
     pub running: Option<Live>,
 }
 
@@ -122,8 +123,8 @@ impl Nodes {
                     ..Options::default()
                 };
                 change(&mut options);
-                let machine = MemoryMachine::default();
-                Node { name: name.clone(), address, dir, machine, options, clock: Arc::default(), running: None }
+                let (machine, clock, network) = (MemoryMachine::default(), Arc::default(), Arc::new(TcpNetwork));
+                Node { name: name.clone(), address, dir, machine, options, clock, network, running: None }
             })
             .collect();
         Nodes { nodes, _root: root }
@@ -235,11 +236,10 @@ impl Node {
         self.wait_until_unlocked().await;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let (options, machine, address) = (self.options.clone(), self.machine.clone(), self.address);
-        let clock = self.clock.clone();
+        let (clock, network) = (self.clock.clone(), self.network.clone());
         let started = runtime.spawn(async move {
             let cluster =
-                Cluster::start(options, Arc::new(machine), Arc::new(TcpNetwork), clock, Arc::new(SystemRandomness))
-                    .await?;
+                Cluster::start(options, Arc::new(machine), network, clock, Arc::new(SystemRandomness)).await?;
             let incoming = TcpIncoming::from(listen(address).await).with_nodelay(Some(true));
             tokio::spawn(server().add_routes(cluster.routes()).serve_with_incoming(incoming));
             Ok(cluster)
@@ -286,7 +286,8 @@ impl Node {
         assert!(copied.success());
         let options = Options { data_dir: dir.clone(), ..self.options.clone() };
         let (name, machine, clock) = (self.name.clone(), self.machine.crash(), self.clock.clone());
-        let mut copy = Node { name, address: self.address, dir, machine, options, clock, running: None };
+        let network = self.network.clone();
+        let mut copy = Node { name, address: self.address, dir, machine, options, clock, network, running: None };
         copy.move_away();
         copy
     }
