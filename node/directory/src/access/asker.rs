@@ -19,7 +19,7 @@ use crate::groups::{GroupCache, Visibility};
 use crate::tree::records::Records;
 use bindery_model::dn::{NormDn, NormRdn};
 use bindery_model::entry::AttributeDescription;
-use bindery_model::filter::Tri;
+use bindery_model::filter::{ResolvedFilter, Tri};
 use bindery_model::schema::AttrId;
 use std::cell::{Cell, OnceCell};
 use std::ops::Deref;
@@ -285,28 +285,43 @@ impl<'a, R: Records> Asker<'a, R> {
             WhoTest::Own => matches!(self.identity(), Identity::External { .. }),
             other => other.is_of_entry(),
         };
-        self.client.with_groups(subject, |values| {
-            let mut verdicts = Vec::new();
-            for number in numbers {
-                let rule = &self.rules.rules[number];
-                if let Some(filter) = &rule.filter {
-                    has_looked.set(true);
-                    if filter.evaluate(schema, values) != Tri::True {
-                        continue;
-                    }
-                }
-                let entry = Matched::new(subject, text, rule.name.as_ref());
-                let verdict = rule.verdict(number, |test| {
-                    has_looked.set(has_looked.get() || looks(&self.rules.who[test]));
-                    self.holds(test, Some(&entry))
-                })?;
-                verdicts.push(verdict);
-                if rule.ends_with(&verdict) {
-                    break;
-                }
+        let verdicts = self.client.with_groups(subject, |values| {
+            let selects = |_, filter: &ResolvedFilter| {
+                has_looked.set(true);
+                filter.evaluate(schema, values) == Tri::True
+            };
+            self.judge(numbers, subject, text, selects, |_, test, entry| {
+                has_looked.set(has_looked.get() || looks(&self.rules.who[test]));
+                self.holds(test, Some(entry))
+            })
+        })??;
+        Ok((verdicts, has_looked.get()))
+    }
+
+    /// Goes through the rules with these `numbers` until one is final. `selects` evaluates a
+    /// rule's filter, and `holds` one of its conditions. Both get the rule's number first.
+    pub(super) fn judge(
+        &self,
+        numbers: impl Iterator<Item = usize>,
+        subject: &Subject<'_>,
+        text: &str,
+        selects: impl Fn(usize, &ResolvedFilter) -> bool,
+        holds: impl Fn(usize, usize, &Matched<'_>) -> Result<Option<bool>, DirectoryError>,
+    ) -> Result<Vec<Verdict>, DirectoryError> {
+        let mut verdicts = Vec::new();
+        for number in numbers {
+            let rule = &self.rules.rules[number];
+            if rule.filter.as_ref().is_some_and(|filter| !selects(number, filter)) {
+                continue;
             }
-            Ok((verdicts, has_looked.get()))
-        })?
+            let entry = Matched::new(subject, text, rule.name.as_ref());
+            let verdict = rule.verdict(number, |test| holds(number, test, &entry))?;
+            verdicts.push(verdict);
+            if rule.ends_with(&verdict) {
+                break;
+            }
+        }
+        Ok(verdicts)
     }
 
     fn tested(&self, name: &str) -> TestedName {

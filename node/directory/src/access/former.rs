@@ -4,7 +4,7 @@
 //! reads. The rules that depend on them can no longer be evaluated, so every outcome is tried.
 
 use super::asker::{Asker, Granted};
-use super::client::{Matched, Subject};
+use super::client::Subject;
 use super::compiled::Verdict;
 use super::condition::WhoTest;
 use super::rights::Rights;
@@ -12,7 +12,7 @@ use super::set::Holder;
 use super::table::Table;
 use crate::error::DirectoryError;
 use crate::tree::records::Records;
-use bindery_model::filter::Tri;
+use bindery_model::filter::{ResolvedFilter, Tri};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -73,34 +73,23 @@ impl<'a, R: Records> Asker<'a, R> {
         assume: impl Fn(Doubt) -> bool,
     ) -> Result<Vec<Verdict>, DirectoryError> {
         let ((numbers, name), lookup) = (self.matching(subject)?, &self.client.lookup);
-        let mut verdicts = Vec::new();
-        for number in numbers {
-            let rule = &self.rules.rules[number];
-            let is_selected = rule.filter.as_ref().is_none_or(|filter| {
-                match lookup.groups.as_ref().is_some_and(|groups| groups.rules.are_tested_by(filter)) {
-                    true => assume(Doubt::Filter { rule: number }),
-                    false => filter.evaluate(lookup.schema, subject.values) == Tri::True,
-                }
-            });
-            if !is_selected {
-                continue;
+        let selects = |rule, filter: &ResolvedFilter| match lookup
+            .groups
+            .as_ref()
+            .is_some_and(|groups| groups.rules.are_tested_by(filter))
+        {
+            true => assume(Doubt::Filter { rule }),
+            false => filter.evaluate(lookup.schema, subject.values) == Tri::True,
+        };
+        self.judge(numbers.into_iter(), subject, &name.text, selects, |rule, test, entry| {
+            let condition = &self.rules.who[test];
+            if !condition.is_of_entry() {
+                return self.holds(test, Some(entry));
             }
-            let entry = Matched::new(subject, &name.text, rule.name.as_ref());
-            let verdict = rule.verdict(number, |test| {
-                let condition = &self.rules.who[test];
-                if !condition.is_of_entry() {
-                    return self.holds(test, Some(&entry));
-                }
-                let (holds, has_found_all) = self.client.meets_afresh(condition, &entry)?;
-                let is_certain = has_found_all && !self.may_read_reference(condition);
-                Ok(if is_certain { holds } else { Some(assume(Doubt::Condition { rule: number, test })) })
-            })?;
-            verdicts.push(verdict);
-            if rule.ends_with(&verdict) {
-                break;
-            }
-        }
-        Ok(verdicts)
+            let (holds, has_found_all) = self.client.meets_afresh(condition, entry)?;
+            let is_certain = has_found_all && !self.may_read_reference(condition);
+            Ok(if is_certain { holds } else { Some(assume(Doubt::Condition { rule, test })) })
+        })
     }
 
     /// Returns whether `condition` may look for the entry in the values of another one.
