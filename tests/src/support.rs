@@ -4,13 +4,14 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
+use bindery_proto::admin::admin_client::AdminClient;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::client::{Client, search};
 use crate::count::scaled;
 use crate::faulty_file::Rng;
 use crate::http;
-use crate::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use crate::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
 
 /// The hash of "secret".
 pub const HASH: &str = "{SSHA}1G904nLkTkGWjKNnQuB/hpWXC/hzYWx0c2FsdA==";
@@ -126,6 +127,21 @@ pub fn fails(output: &Output, part: &str) {
 pub fn succeeds(output: &Output, part: &str) {
     assert!(output.status.success(), "{}", text(output));
     has(&text(output), part);
+}
+
+/// Connects to the gRPC port of a node without TLS. Each call needs [`as_admin`].
+pub async fn admin_client(node: &Node) -> AdminClient<tonic::transport::Channel> {
+    let endpoint = tonic::transport::Endpoint::new(format!("http://{}", node.grpc)).expect("an address");
+    AdminClient::new(endpoint.connect().await.expect("the node accepts"))
+}
+
+/// Adds the administrator's name and password to a gRPC request.
+pub fn as_admin<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    for (key, value) in [("bindery-user-bin", ADMIN_DN), ("bindery-password-bin", ADMIN_PASSWORD)] {
+        request.metadata_mut().insert_bin(key, tonic::metadata::MetadataValue::from_bytes(value.as_bytes()));
+    }
+    request
 }
 
 /// A wait that takes longer than this counts as a hang.

@@ -442,6 +442,10 @@ fn the_operations_in_the_readme_work() {
     // Lose all volumes and restore the directory from a backup.
     let backup = project.bindery(1, &["backup", "-"]);
     assert!(backup.status.success(), "{}", String::from_utf8_lossy(&backup.stderr));
+    project.add(2, "after-backup");
+    let since = "run --rm -T -e TMPDIR=/backups backup history --since-backup - --ldif repeat";
+    let later = fed(&mut project.command(&since.split(' ').collect::<Vec<_>>()), &backup.stdout);
+    bindery_tests::support::succeeds(&later, "dn: uid=after-backup,");
     project.compose(&["down"]);
     for node in 1..=3 {
         docker(&["volume", "rm", &format!("{}_data{node}", project.name)]);

@@ -5,9 +5,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use bindery_proto::admin::{HistoryLdif, HistoryRequest};
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
-use bindery_tests::support::{dn, loaded, people, set_policy, single};
+use bindery_tests::support::{admin_client, as_admin, dn, loaded, people, set_policy, single};
 use bindery_wire::request::ChangeOperation::Replace;
 use serde_json::{Value, json};
 
@@ -196,6 +197,29 @@ fn the_changes_since_a_backup_complete_its_restore() {
         client.modify(BOB, &[(Replace, "description", &[&digit.to_string().repeat(100_000)])]).unwrap().ok();
     }
     assert!(stderr(node, &since, 1).contains("no longer reaches this backup"));
+}
+
+/// A backup can fall between a deletion and the updates of its references.
+#[tokio::test]
+async fn a_repeat_warns_about_references_only_if_the_caller_lacks_their_cause() {
+    let (cluster, mut client) = start(1);
+    let node = &cluster.nodes[0];
+    add_group(&mut client, "staff", &[ADA, BOB]);
+    client.delete(ADA).unwrap().ok();
+    let of_group = ["history", &format!("cn=staff,{SUFFIX}"), "--ldif", "repeat"];
+    assert!(stderr(node, &of_group, 0).contains("left out, because it follows from change"));
+
+    let after = Some(text(&history(node, &[ADA]).pop().unwrap(), "cookie").to_owned());
+    let mut admin = admin_client(node).await;
+    for (ldif, changes) in [(HistoryLdif::Unspecified, 1), (HistoryLdif::Repeat, 0)] {
+        let request = HistoryRequest { after: after.clone(), ldif: ldif.into(), ..HistoryRequest::default() };
+        let (mut replies, mut seen) = (admin.history(as_admin(request)).await.unwrap().into_inner(), 0);
+        while let Some(reply) = replies.message().await.unwrap() {
+            assert!(reply.warnings.is_empty() && reply.ldif.is_empty(), "{reply:?}");
+            seen += reply.changes.len();
+        }
+        assert_eq!(seen, changes);
+    }
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output, Stdio};
 
-use bindery_proto::admin::{LoadBegin, LoadEnd, LoadRequest, admin_client::AdminClient, load_reply, load_request};
-use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_proto::admin::{LoadBegin, LoadEnd, LoadRequest, load_reply, load_request};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
 
 use crate::support::*;
 
@@ -120,12 +120,7 @@ async fn u29_file_urls_are_read_for_bootstrap_files_and_by_the_client_but_not_fo
     use load_request::Message::{Begin, Data, End};
     let messages = [Begin(LoadBegin::default()), Data(entry("c").into()), End(LoadEnd {})];
     let requests = futures_util::stream::iter(messages.map(|message| LoadRequest { message: Some(message) }));
-    let mut requests = tonic::Request::new(requests);
-    for (key, value) in [("bindery-user-bin", ADMIN_DN), ("bindery-password-bin", ADMIN_PASSWORD)] {
-        requests.metadata_mut().insert_bin(key, tonic::metadata::MetadataValue::from_bytes(value.as_bytes()));
-    }
-    let channel = tonic::transport::Endpoint::new(format!("http://{}", node.grpc)).unwrap().connect().await.unwrap();
-    let mut replies = AdminClient::new(channel).load(requests).await.unwrap().into_inner();
+    let mut replies = admin_client(node).await.load(as_admin(requests)).await.unwrap().into_inner();
     let mut problems = String::new();
     while let Some(reply) = replies.message().await.unwrap() {
         if let Some(load_reply::Message::Problem(problem)) = reply.message {

@@ -67,10 +67,8 @@ pub struct Scan {
     ldif: HistoryLdif,
     is_watch: bool,
     pass: Pass,
-    /// Whether the replies tell the caller where to continue.
-    sends_cookies: bool,
-    /// The caller has the changes up to this log index already, as in a backup.
-    known_index: u64,
+    /// The caller of a list has the changes up to this one already, as in a backup.
+    known: Option<Mark>,
     /// The position of the first two passes.
     ahead: Position,
     /// The position of the selection.
@@ -103,8 +101,7 @@ impl Scan {
             selector,
             ldif,
             is_watch: false,
-            sends_cookies: false,
-            known_index: 0,
+            known: None,
             ahead: Position::default(),
             after,
             has_begun: false,
@@ -119,12 +116,7 @@ impl Scan {
 
     /// Like [`Scan::list`], but fails rather than skip a change that the history drops meanwhile.
     pub fn resume(selector: Selector, after: Position, head: Mark, ldif: HistoryLdif) -> Scan {
-        Scan {
-            sends_cookies: true,
-            has_begun: true,
-            known_index: after.mark.index,
-            ..Scan::list(selector, after, head, ldif)
-        }
+        Scan { has_begun: true, known: Some(after.mark), ..Scan::list(selector, after, head, ldif) }
     }
 
     /// Without `after`, the watch begins with the oldest change.
@@ -132,7 +124,7 @@ impl Scan {
         // A load has no records for its entries, so the caller must read them again.
         selector.includes_loads = true;
         let scan = Scan::list(selector, after.unwrap_or_default(), head, HistoryLdif::Unspecified);
-        Scan { is_watch: true, sends_cookies: true, has_begun: after.is_some(), ..scan }
+        Scan { is_watch: true, has_begun: after.is_some(), ..scan }
     }
 
     pub fn slice(&mut self, view: &ReadView) -> Result<(HistoryReply, Progress), Status> {
@@ -151,7 +143,8 @@ impl Scan {
         };
         let (ldif, mut warnings) = out.ldif.finish();
         warnings.extend(self.warning.take());
-        let cookie = (self.sends_cookies && self.has_begun).then(|| message::cookie(self.after));
+        let can_resume = self.is_watch || self.known.is_some();
+        let cookie = (can_resume && self.has_begun).then(|| message::cookie(self.after));
         let complete = progress == Progress::Complete;
         Ok((HistoryReply { ldif: ldif.into(), warnings, cookie, complete, ..out.reply }, progress))
     }
@@ -218,7 +211,7 @@ impl Scan {
         let reverts = self.ldif == HistoryLdif::Revert;
         if record.cause() == Cause::Reference {
             // A restored directory finishes the updates that were under way at its backup.
-            let is_made_anyway = !reverts && record.caused_by <= self.known_index;
+            let is_made_anyway = !reverts && self.known.is_some_and(|known| record.caused_by <= known.index);
             if reverts && self.causes.include_deletion_for(&record, view.schema()) {
                 self.to_revert.push(self.after);
             } else if is_selected && !is_made_anyway && !self.causes.explain(&record) {
