@@ -2,7 +2,7 @@
 //! meaning here cannot change without a feature level.
 
 use bindery_directory::Virtuals;
-use bindery_directory::access::{Grant, Pattern, Rights, Rule, Style, Who, matches_empty_dn};
+use bindery_directory::access::{Grant, Pattern, Rights, Rule, Style, Who, folded_pattern, matches_empty_dn};
 use bindery_model::filter::Filter;
 use bindery_model::schema::Schema;
 
@@ -18,7 +18,7 @@ pub fn blind_filter(rule: &Rule, schema: &Schema) -> Option<&'static str> {
 /// Explains the first part of `rule` that may grant more or less than in slapd.
 pub fn difference(rule: &Rule, schema: &Schema) -> Option<&'static str> {
     let clients = || rule.by.iter().flat_map(|clause| &clause.who).filter_map(client_pattern);
-    let mut patterns = rule.to.dn.iter().chain(clients()).filter(|dn| dn.style == Style::Regex);
+    let patterns = || rule.to.dn.iter().chain(clients()).filter(|dn| dn.style == Style::Regex);
     let halves_write =
         |grant| matches!(grant, Grant::Remove(own) if own.has_any(Rights::WRITE) && !own.has(Rights::WRITE));
     let quirks = [
@@ -27,7 +27,12 @@ pub fn difference(rule: &Rule, schema: &Schema) -> Option<&'static str> {
             "dn.regex never matches anonymous clients, unlike in slapd: add a clause \"by anonymous\"",
         ),
         (
-            patterns.any(|dn| has_other_escapes(&dn.text)),
+            patterns().any(|dn| folded_pattern(&dn.text) != dn.text),
+            "its pattern cannot match, because it sees DNs with folded letters: write ss for ß, and each accented \
+             letter as one character",
+        ),
+        (
+            patterns().any(|dn| has_other_escapes(&dn.text)),
             "\\d means a digit, and a backslash also escapes within brackets, unlike in slapd",
         ),
         (
@@ -98,6 +103,7 @@ mod tests {
             ("* by realdn.regex=^(uid=a,.*)?$ none", "anonymous"),
             (r"dn.regex=^uid=\\d+, by * read", "backslash"),
             (r"* by dn.regex=^cn=[^\\,]+, read", "backslash"),
+            ("* by dn.regex=,ou=Außendienst, none", "ss for ß"),
             ("* by users write continue by users -z", "-w"),
             ("attrs=!person,sn by users write", "!CLASS"),
         ] {

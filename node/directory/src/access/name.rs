@@ -3,6 +3,7 @@
 use super::rule::Style;
 use bindery_model::dn::{Ava, Dn, NormDn, NormRdn};
 use bindery_model::matching::MatchingRule;
+use bindery_model::prep::{self, Fold};
 use bindery_model::schema::{AttributeType, Schema};
 use regex::{Captures, Regex, RegexBuilder};
 
@@ -93,6 +94,44 @@ pub(super) fn regex(text: &str) -> Result<Regex, String> {
 /// Returns whether a regular expression matches the DN of an anonymous client.
 pub fn matches_empty_dn(pattern: &str) -> bool {
     regex(pattern).is_ok_and(|regex| regex.is_match(""))
+}
+
+/// Respells the words of a DN pattern that could never match. Patterns see folded DNs, in which
+/// `ß` is `ss` and accents are composed. Brackets stay as they are.
+pub fn folded_pattern(pattern: &str) -> String {
+    const REPEATS: [char; 4] = ['?', '*', '+', '{'];
+    let is_letter = |own: char| !own.is_ascii() || own.is_ascii_alphanumeric();
+    let (mut out, mut rest, mut depth) = (String::new(), pattern, 0_usize);
+    while let Some(first) = rest.chars().next() {
+        let is_word = depth == 0 && is_letter(first);
+        let length = match first {
+            '\\' => rest.char_indices().nth(2).map_or(rest.len(), |(at, _)| at),
+            _ if is_word => {
+                let (word, after) = rest.split_at(rest.find(|own| !is_letter(own)).unwrap_or(rest.len()));
+                // A repetition concerns only the last letter, so that is a word of its own.
+                let last = word.char_indices().last().filter(|(at, _)| *at > 0 && after.starts_with(REPEATS));
+                last.map_or(word.len(), |(at, _)| at)
+            }
+            _ => first.len_utf8(),
+        };
+        depth = (depth + usize::from(first == '[')).saturating_sub(usize::from(first == ']'));
+        let part;
+        (part, rest) = rest.split_at(length);
+        match is_word.then(|| respelled(part)).flatten() {
+            Some(word) if rest.starts_with(REPEATS) => out.extend(["(?:", &word, ")"]),
+            Some(word) => out.push_str(&word),
+            None => out.push_str(part),
+        }
+    }
+    out
+}
+
+/// Returns a pattern for the folded form of `word`, unless the word itself matches that.
+fn respelled(word: &str) -> Option<String> {
+    let mut folded = Vec::new();
+    prep::prepare_into(Some(word).filter(|word| !word.is_ascii())?.as_bytes(), Fold::Ignore, &mut folded).ok()?;
+    let folded = String::from_utf8(folded).ok()?;
+    (!regex(&format!("^{word}$")).ok()?.is_match(&folded)).then(|| regex::escape(&folded))
 }
 
 fn escaped_text(dn: &Dn, value_of: impl Fn(&Ava) -> String) -> String {
@@ -217,6 +256,21 @@ mod tests {
     fn separators_and_outer_spaces_are_escaped() {
         let dn = Dn::parse(r"cn=\#ä\,#\=\00 b\ ,o=\ ö").unwrap();
         assert_eq!(matched_text(&dn), r"cn=\23ä\2C#\3D\00 b\20,o=\20ö");
+    }
+
+    #[test]
+    fn a_folded_pattern_matches_the_names_that_it_spells() {
+        for name in ["Außendienst", "İzmir", "Bu\u{308}ro", "Pro\u{fb01}l", "A\u{a0}B", "Πωλήσεις", "（１）"]
+        {
+            let pattern = folded_pattern(&format!("^ou=({name}),o=x$"));
+            let text = TestedName::new(&format!("ou={name},o=x"), true, &SCHEMA).text;
+            assert!(regex(&pattern).unwrap().is_match(&text), "{pattern}, {text}");
+            assert_eq!(folded_pattern(&pattern), pattern);
+        }
+        assert_eq!(folded_pattern("Maß?e|ßa+"), "Ma(?:ss)?e|ssa+");
+        for kept in [r"^ou=Büro\[[[:alpha:]äß]+,OU=Πωλήσεις", "\\", "]ä["] {
+            assert_eq!(folded_pattern(kept), kept);
+        }
     }
 
     proptest! {
