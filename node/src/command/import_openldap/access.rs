@@ -1,7 +1,7 @@
 //! Merges the access rules of several databases into one list. slapd evaluates the rules of an
 //! entry's database first, and then the global rules.
 
-use bindery_directory::access::PASSWORD_ATTRIBUTES;
+use bindery_directory::access::{PASSWORD_ATTRIBUTES, folded_pattern};
 use bindery_model::dn::NormDn;
 use bindery_model::schema::Schema;
 
@@ -60,7 +60,7 @@ pub fn has_dn_pattern(rule: &Directive) -> bool {
     target(rule).iter().any(|word| regex_of(word).is_some())
 }
 
-fn regex_of(word: &str) -> Option<&str> {
+pub fn regex_of(word: &str) -> Option<&str> {
     word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("dn.regex")).map(|(_, pattern)| pattern)
 }
 
@@ -130,7 +130,7 @@ fn rule_word(word: &str) -> String {
     if !key.trim_start_matches("real").starts_with("dn.regex") {
         return written(word);
     }
-    written(&word.split(',').map(|part| part.trim_start_matches(' ')).collect::<Vec<_>>().join(","))
+    written(&folded_pattern(&word.split(',').map(|part| part.trim_start_matches(' ')).collect::<Vec<_>>().join(",")))
 }
 
 /// Formats a word in slapd.conf syntax. The value after the first `=` is quoted if it is a DN or

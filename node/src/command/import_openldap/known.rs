@@ -157,7 +157,7 @@ const DIRECTIVES: Known = &[
     (Needless, "always enabled", &["lastmod"]),
     (Needless, "clients find the schema through subschemaSubentry", &["schemadn"]),
     (Needless, "Bindery stores a naming context and its subordinates as one tree", &["subordinate"]),
-    (Open, "this database's entries will be visible like any others", &["hidden", "disabled"]),
+    (Open, "the import ignores this line: remove what it turns off, and import again", &["hidden", "disabled"]),
     (Needless, "cleartext passwords are always hashed", &["ppolicyhashcleartext"]),
     (Needless, "every node accepts writes", &["ppolicyforwardupdates"]),
     (
@@ -186,7 +186,7 @@ const DIRECTIVES: Known = &[
         "Bindery supports only TLS 1.2 and 1.3 with secure ciphers",
         &["tlsciphersuite", "tlsprotocolmin", "tlsdhparamfile", "tlsecname", "tlsrandfile"],
     ),
-    (Open, "certificate revocation lists are not supported", &["tlscrlcheck", "tlscrlfile"]),
+    (Open, "append the revocation lists to the \"client_ca\" file in [ldap.tls]", &["tlscrlcheck", "tlscrlfile"]),
     (
         Open,
         "remote clients need TLS to send passwords; to require it for all requests, append \"?require_tls\" to the ldap.listen URL",
@@ -224,11 +224,7 @@ const DIRECTIVES: Known = &[
     (Open, "a search without a base starts at the root DSE: configure the base in the clients", &["defaultsearchbase"]),
     (Open, "there is no default referral; only referral entries send clients to other servers", &["referral"]),
     (Open, "custom root DSE attributes are not supported", &["rootdse"]),
-    (
-        Open,
-        "\"bindery config set password.last_success 3600\" records logins, at most once an hour per account",
-        &["lastbind", "lastbindprecision"],
-    ),
+    (Open, "password.last_success sets the least time between two recorded logins", &["lastbindprecision"]),
     (Open, "plug-ins cannot be loaded", &["plugin", "pluginlog", "pluginlogfile"]),
     (
         Open,
@@ -260,9 +256,14 @@ const OVERLAYS: Known = &[
     (
         Open,
         "Bindery does not proxy to other servers: load a copy of their entries",
-        &["chain", "pcache", "proxycache", "translucent", "rwm"],
+        &["chain", "pcache", "proxycache", "translucent"],
     ),
+    (Open, "Bindery rewrites neither DNs nor attributes: clients must use the real ones, also to log in", &["rwm"]),
     (Open, "give these accounts {SASL} passwords, and set [ldap.pass_through] on each node", &["remoteauth", "pbind"]),
-    (Open, "one-time passwords are not supported", &["otp", "totp"]),
+    (
+        Open,
+        "one-time passwords are not supported: these accounts will log in with their password alone",
+        &["otp", "totp"],
+    ),
     (Open, "Samba and Kerberos passwords are not synchronised with userPassword", &["smbk5pwd"]),
 ];

@@ -97,6 +97,25 @@ impl<'a> Database<'a> {
         }
     }
 
+    /// Removes each overlay that its entry in cn=config turns off, with its settings.
+    fn drop_disabled_overlays(&mut self, notes: &mut Notes) {
+        let all = std::mem::take(&mut self.directives);
+        for part in all.chunk_by(|_, next| next.key() != "overlay") {
+            // In slapd.conf, the database's own directives can follow those of an overlay.
+            match part[0].name.eq_ignore_ascii_case("olcOverlay") && is_on(part, "disabled") {
+                true => notes.add(part[0], Needless, format!("{}: this overlay is disabled", part[0].first())),
+                false => self.directives.extend(part),
+            }
+        }
+    }
+
+    /// Returns whether slapd answers no request from this database. Another may have its suffix.
+    fn is_out_of_service(&self) -> bool {
+        let overlays = self.directives.iter().position(|one| one.key() == "overlay");
+        is_on(&self.directives, "hidden")
+            || is_on(&self.directives[..overlays.unwrap_or(self.directives.len())], "disabled")
+    }
+
     /// Returns the reason to skip this database, if any.
     fn unwanted(&self, logs: &[NormDn]) -> Option<(Outcome, &'static str)> {
         let kind = self.opening.first().to_ascii_lowercase();
@@ -110,6 +129,9 @@ impl<'a> Database<'a> {
             _ if self.contexts.iter().any(|context| logs.contains(&context.norm)) => {
                 (Needless, "slapo-accesslog writes its log here; Bindery does not need it")
             }
+            _ if self.is_out_of_service() => {
+                (Open, "left out, because it is hidden or disabled: do not load its entries")
+            }
             _ if self.contexts.is_empty() => (Open, "a database without a usable suffix"),
             _ => return None,
         })
@@ -118,7 +140,8 @@ impl<'a> Database<'a> {
 
 impl<'a> Layout<'a> {
     fn close(&mut self, section: Option<Database<'a>>, logs: &[NormDn], notes: &mut Notes) {
-        let Some(section) = section else { return };
+        let Some(mut section) = section else { return };
+        section.drop_disabled_overlays(notes);
         if section.opening.first().eq_ignore_ascii_case("frontend") {
             return self.global.extend(section.directives);
         }
@@ -153,6 +176,10 @@ impl<'a> Layout<'a> {
     pub fn contexts(&self) -> impl Iterator<Item = &Context<'a>> {
         self.databases.iter().flat_map(|database| &database.contexts)
     }
+}
+
+fn is_on(directives: &[&Directive], key: &str) -> bool {
+    directives.iter().any(|one| one.key() == key && !one.is_off())
 }
 
 fn norm(name: &str, schema: &Schema) -> Result<(String, NormDn), String> {

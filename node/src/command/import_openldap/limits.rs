@@ -2,10 +2,10 @@
 //! The four settings `limits.anonymous.*` and `limits.bound.*` take the largest values. If that
 //! loses information, `limits.rules` also gets the full set.
 
-use bindery_directory::access::check_limits;
+use bindery_directory::access::{check_limits, folded_pattern};
 use bindery_model::schema::Schema;
 
-use super::access::{is_any_dn, written};
+use super::access::{is_any_dn, regex_of, written};
 use super::directives::Directive;
 
 /// Compares greater than any other limit.
@@ -46,6 +46,12 @@ impl Limits {
     pub fn take(&mut self, directive: &Directive, schema: &Schema) -> Result<(), String> {
         let (selector, words) = match (directive.key().as_str(), directive.words.split_first()) {
             ("limits", Some((selector, words))) if is_any_dn(selector) => (Some("*".to_owned()), words),
+            ("limits", Some((selector, _))) if selector.to_ascii_lowercase().starts_with("dn.this") => {
+                return Err("dn.this is not supported: in limits.rules, base=DN selects searches by their base".into());
+            }
+            ("limits", Some((selector, words))) if regex_of(selector).is_some() => {
+                (Some(written(&folded_pattern(selector))), words)
+            }
             ("limits", Some((selector, words))) => (Some(written(selector)), words),
             _ => (None, directive.words.as_slice()),
         };
@@ -86,15 +92,32 @@ impl Limits {
         }
         let (mut text, everybody) = (Vec::new(), ("*".to_owned(), Vec::new()));
         for database in own {
+            let inherited = database.lifted_defaults(global, own);
             for suffix in &database.suffixes {
                 for (selector, words) in database.rules.iter().chain([&everybody]) {
                     text.push(format!("limits {selector} {}", written(&format!("base={suffix}"))));
                     // A later word overrides an earlier one.
-                    text.extend(global.defaults.iter().chain(&database.defaults).chain(words).cloned());
+                    text.extend(
+                        inherited.iter().chain(&global.defaults).chain(&database.defaults).chain(words).cloned(),
+                    );
                 }
             }
         }
         Some(text.join(" ")).filter(|text| !text.is_empty())
+    }
+
+    /// Returns slapd's default for each limit that this database leaves open, if the settings have
+    /// a higher one for the sake of `own`.
+    fn lifted_defaults(&self, global: &Limits, own: &[Limits]) -> Vec<String> {
+        let Bounds { entries, seconds } = self.fallback;
+        let settings = Limits::settings(global, own);
+        let kinds = [
+            ("entries", entries.or(global.fallback.entries), format!("size={ENTRIES_DEFAULT}")),
+            ("seconds", seconds.or(global.fallback.seconds), format!("time={SECONDS_DEFAULT}")),
+        ];
+        let is_set = |unit| settings.iter().any(|(name, _)| name.ends_with(unit));
+        let lifted = kinds.into_iter().filter(|(unit, given, _)| given.is_none() && is_set(*unit));
+        lifted.map(|(.., word)| word).collect()
     }
 
     /// Returns whether a directive restricts something that Bindery does not.
@@ -213,7 +236,7 @@ mod tests {
     #[test]
     fn unsupported_limits_are_rejected() {
         let refused = |line: &str| Limits::default().take(&directive(line), &Schema::shipped()).unwrap_err();
-        assert!(refused("limits dn.this=\"cn=replica,o=x\" size=unlimited").contains("\"this\""));
+        assert!(refused("limits dn.this=\"cn=replica,o=x\" size=unlimited").contains("base=DN"));
         assert!(refused("sizelimit many").contains("\"many\" is not a valid limit"));
         assert!(refused("timelimit 0").contains("above 0"));
     }

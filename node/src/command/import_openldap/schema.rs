@@ -61,6 +61,10 @@ pub fn collect(directives: &[Directive], notes: &mut Notes) -> (Schema, String) 
         }
         waiting = refused.into_iter().map(|(directive, _)| directive).collect();
     }
+    for (directive, merged) in done.iter().filter(|(one, _)| one.text.to_ascii_uppercase().contains("X-ORDERED")) {
+        let text = "X-ORDERED has no effect: a prefix such as {0} is part of the value, and nothing renumbers it";
+        notes.add(directive, Open, format!("{}: {text}", merged.name));
+    }
     summarise(&done, notes);
     for directive in defined("ditcontentrule") {
         notes.add(directive, Open, "content rules are not supported: object classes alone determine the attributes");

@@ -356,6 +356,9 @@ fn directives_that_lose_their_effect_need_review() {
         ("", "sizelimit size.soft=9 size.pr=5", Outcome::Open),
         ("", "limits users size=9 size.unchecked=unlimited", Outcome::Taken),
         ("", "unique_uri ldap:///?mail?children", Outcome::Open),
+        ("", "attributetype ( 1.3.6.1.4.1.99999.1 NAME 'list' SUP name X-ORDERED 'VALUES' )", Outcome::Open),
+        ("database mdb", "suffix ou=in,o=a", Outcome::Open),
+        ("database mdb\nsubordinate", "suffix ou=in,o=a", Outcome::Needless),
         ("database monitor", "localSSF 256", Outcome::Open),
         ("database monitor", "localSSF 71", Outcome::Needless),
         ("database monitor", "sasl-secprops noplain,minssf=56", Outcome::Open),
@@ -367,6 +370,58 @@ fn directives_that_lose_their_effect_need_review() {
         assert_eq!(said(&plan, &directive(line).name)[0].0, outcome, "{line}");
         assert!(!plan.settings.contains("unique"), "{}", plan.settings);
     }
+}
+
+#[test]
+fn what_slapd_has_turned_off_is_not_imported() {
+    let live = "database mdb\nsuffix o=a\nhidden off\naccess to * by users read\n";
+    for off in ["hidden on", "disabled on"] {
+        let plan = read(&format!("database mdb\n{off}\nsuffix o=a\naccess to * by users write\n{live}"));
+        assert_eq!((&plan.access, &plan.suffixes), (&read(live).access, &read(live).suffixes));
+        assert!(said(&plan, "database")[0].1.contains("hidden or disabled"));
+    }
+    let with_policy = |disabled: &str| {
+        read(&format!(
+            "dn: olcDatabase={{1}}mdb,cn=config\nolcSuffix: o=a\n\ndn: olcOverlay=ppolicy,olcDatabase={{1}}mdb,cn=config\n\
+             olcPPolicyDefault: cn=p,o=a\nolcDisabled: {disabled}\n\n\
+             dn: olcOverlay=unique,olcDatabase={{1}}mdb,cn=config\nolcUniqueURI: ldap:///?uid?sub\n"
+        ))
+        .settings
+    };
+    assert_eq!(with_policy("TRUE"), with_policy("FALSE").replace("set password.policy cn=p,o=a\n", ""));
+    assert!(with_policy("FALSE").contains("password.policy") && with_policy("TRUE").contains("unique"));
+}
+
+#[test]
+fn patterns_are_spelled_like_the_dns_that_they_see() {
+    let plan = read(
+        "authz-regexp ^cn=(.*),o=Groß$ cn=$1,o=Groß\ndatabase mdb\nsuffix o=Groß\nlimits dn.regex=o=Groß$ size=9\n\
+         access to dn.regex=,o=Groß$ by dn.regex=^cn=Maß, none by dn.exact=o=Groß read\n",
+    );
+    assert!(plan.access.contains(r#"dn.regex=",o=gross$" by dn.regex="^cn=mass," none by dn.exact="o=Groß""#));
+    for part in [r#""^cn=(.*),o=gross$" "cn=$1,o=Groß""#, r#"limits dn.regex="o=gross$""#] {
+        assert!(plan.settings.contains(part), "{}", plan.settings);
+    }
+    assert!(said(&plan, "access").iter().all(|(outcome, _)| *outcome == Outcome::Taken));
+}
+
+#[test]
+fn a_database_keeps_its_default_limit_beside_one_without_a_limit() {
+    let plan = read("database mdb\nsuffix o=a\nsizelimit unlimited\ndatabase mdb\nsuffix o=b\n");
+    let rules = r#"limits * base="o=a" size=unlimited limits * base="o=b" size=500"#;
+    assert!(plan.settings.contains(&format!("set limits.rules {rules}\n")), "{}", plan.settings);
+}
+
+#[test]
+fn logins_are_recorded_and_hashed_as_in_slapd() {
+    let plan = read(
+        "dn: olcDatabase={-1}frontend,cn=config\nolcPasswordHash: {SSHA}\nolcPasswordHash: {MD5}\n\n\
+         dn: olcDatabase={1}mdb,cn=config\nolcSuffix: o=a\nolcLastBind: TRUE\n",
+    );
+    for line in ["set password.scheme {SSHA}\n", "set password.last_success 3600\n"] {
+        assert!(plan.settings.contains(line), "{}", plan.settings);
+    }
+    assert_eq!(said(&plan, "olcPasswordHash")[1], (Outcome::Open, "new passwords are stored as {SSHA} only".into()));
 }
 
 #[test]

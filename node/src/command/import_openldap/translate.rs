@@ -1,7 +1,7 @@
 //! Translates slapd's directives into schema, settings, access rules and notes for the report.
 
 use bindery_ctl::output::shell_word;
-use bindery_directory::access::{self as rules, AccessRules, Preset};
+use bindery_directory::access::{self as rules, AccessRules, Preset, folded_pattern};
 use bindery_directory::index::IndexTypes;
 use bindery_directory::index::keys;
 use bindery_directory::{ACCESS_RULES, AUTHZ_REGEXP, KnownSetting, LIMIT_RULES, Virtuals, check_unique};
@@ -16,6 +16,10 @@ use super::report::{Note, Notes};
 use super::{access, authentication, known, schema, unique};
 use crate::admin::rule_needs::RuleNeeds;
 use crate::admin::{rule_quirks, undefined};
+
+const MERGED: &str = "merged into the naming context that contains it";
+/// Each recorded login is a replicated write.
+const LOGIN_PRECISION_S: u32 = 3600;
 
 /// The result of the translation.
 #[derive(Debug, Default)]
@@ -115,7 +119,8 @@ impl<'a> Translation<'a> {
             let is_glued = database.directives.iter().any(|one| one.key() == "subordinate" && !one.is_off());
             for context in &database.contexts {
                 let (outcome, text) = match context.is_nested {
-                    true => (Needless, "merged into the naming context that contains it".to_owned()),
+                    true if is_glued => (Needless, MERGED.to_owned()),
+                    true => (Open, format!("{MERGED}, so searches from above find its entries too, unlike in slapd")),
                     false => (Taken, format!("naming context {}", context.name)),
                 };
                 self.notes.add(context.directive, outcome, text);
@@ -172,7 +177,12 @@ impl<'a> Translation<'a> {
                     let policy = directive.first().to_ascii_lowercase().replace("both", "any");
                     self.take("authz.policy", &policy, "who may act as another user")
                 }
-                "passwordhash" if !known::is_pass_through(directive) => self.password_scheme(directive),
+                "passwordhash" if !known::is_pass_through(directive) => self.password_scheme(directives),
+                "lastbind" if directive.is_off() => (Needless, "also off in Bindery".to_owned()),
+                "lastbind" => {
+                    let meaning = "pwdLastSuccess records logins in all naming contexts, at most once an hour";
+                    self.take("password.last_success", &LOGIN_PRECISION_S.to_string(), meaning)
+                }
                 "tlsverifyclient" if !directive.is_off() => {
                     // slapd counts a client with any valid certificate among the users.
                     self.set("sasl.unmapped", "users").expect("a valid choice");
@@ -217,7 +227,8 @@ impl<'a> Translation<'a> {
 
     /// The rules of all `authz-regexp` directives add up, in their order.
     fn identity_mapping(&mut self, directive: &Directive) -> (Outcome, String) {
-        let words: Vec<String> = directive.words.iter().map(|word| access::quoted(word)).collect();
+        let words = std::iter::once(folded_pattern(directive.first())).chain(directive.words.iter().skip(1).cloned());
+        let words: Vec<String> = words.map(|word| access::quoted(&word)).collect();
         let all = format!("{} authz-regexp {}", self.mapping, words.join(" "));
         let note = self.take(AUTHZ_REGEXP, all.trim(), "maps the names of SASL clients to entries");
         if note.0 == Taken {
@@ -244,10 +255,13 @@ impl<'a> Translation<'a> {
         }
     }
 
-    fn password_scheme(&mut self, directive: &Directive) -> (Outcome, String) {
-        let scheme = directive.first().to_ascii_uppercase();
+    /// slapd stores a hash in each of the schemes of all `password-hash` directives.
+    fn password_scheme(&mut self, directives: &[&Directive]) -> (Outcome, String) {
+        let all = directives.iter().filter(|one| one.key() == "passwordhash" && !known::is_pass_through(one));
+        let schemes: Vec<&String> = all.flat_map(|one| &one.words).collect();
+        let scheme = schemes.first().map(|first| first.to_ascii_uppercase()).unwrap_or_default();
         match self.set("password.scheme", &scheme) {
-            Ok(()) if directive.words.len() > 1 => (Open, format!("new passwords are stored as {scheme} only")),
+            Ok(()) if schemes.len() > 1 => (Open, format!("new passwords are stored as {scheme} only")),
             Ok(()) => (Taken, format!("new passwords are stored as {scheme}")),
             Err(why) => {
                 (Open, format!("new passwords are stored as {{ARGON2}}, and existing ones keep working: {why}"))
