@@ -181,6 +181,9 @@ fn u133_rules_that_expose_hashes_are_refused_or_reported() {
     fails(&set_rules(node, "access to * by * read"), "without a login");
     fails(&set_rules(node, &format!("access to * by * read\n{HIDE_PASSWORDS}")), "put this rule first");
     fails(&node.admin(&["config", "set", "access.rules", "access to * by * read"]), "--force");
+    let first = |style| set_rules(node, &format!("access to dn.{style}={SUFFIX} by * read\n{HIDE_PASSWORDS}"));
+    fails(&first("subtree"), "put this rule first");
+    succeeds(&first("one"), "");
     load(node, &people(2));
     fails(&set_rules(node, &format!("access to filter=(uid=u1) by * read\n{HIDE_PASSWORDS}")), &dn("u1"));
 

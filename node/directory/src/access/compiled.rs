@@ -141,6 +141,12 @@ impl AccessRules {
         self.rules.iter().any(|rule| rule.covered.mentioned().any(|id| id == attribute))
     }
 
+    /// Returns whether a rule names the attribute only for some entries.
+    pub(crate) fn mentions_locally(&self, attribute: AttrId) -> bool {
+        let local = self.rules.iter().filter(|rule| rule.name.is_some() || rule.filter.is_some());
+        local.flat_map(|rule| rule.covered.mentioned()).any(|id| id == attribute)
+    }
+
     /// Returns whether the rules test `memberOf`, or name a dynamic group.
     pub(crate) fn use_groups(&self, groups: &GroupRules, schema: &Schema) -> bool {
         self.rules.iter().flat_map(|rule| &rule.filter).any(|filter| groups.are_tested_by(filter))

@@ -136,11 +136,16 @@ impl ReadView {
         let Some(&password) = secrets.first().filter(|_| asker.may_anywhere(Rights::READ)) else { return Ok(None) };
         // Test a hypothetical entry first, since the real ones may be loaded later. Rules that
         // protect passwords only in some places can be judged only on real entries.
-        if rules.plain().is_some() || !rules.mentions(password.id) {
+        if rules.plain().is_some() || !rules.mentions_locally(password.id) {
             let empty: Entry = Entry { attributes: Vec::new() };
+            let is_shown = |dn: String| -> Result<bool, DirectoryError> {
+                Ok(shows(&*asker.on(&Subject { id: None, dn: &|| Ok(dn.clone()), values: &empty })?, password))
+            };
             for context in settings.naming_contexts() {
-                let dn = || Ok(format!("{STRANGER},{}", context.dn));
-                if shows(&*asker.on(&Subject { id: None, dn: &dn, values: &empty })?, password) {
+                // A rule for the containers alone may well precede the one for passwords.
+                if is_shown(format!("{STRANGER},{}", context.dn))?
+                    && (!rules.mentions(password.id) || is_shown(format!("{STRANGER},ou=any,{}", context.dn))?)
+                {
                     return Ok(Some((password, context.dn.to_string())));
                 }
             }
