@@ -58,6 +58,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Tr
     let message = match decoded {
         Ok(message) => message,
         Err(error) => {
+            fail_transaction(connection, &error);
             if respond::unreadable(&mut connection.output, &error) {
                 return Step::Answered;
             }
@@ -159,6 +160,15 @@ async fn prepare(
     let command = Box::pin(update.prepare(connection, &controls)).await;
     let pending = Pending::new(connection, message, update.response_tag(), controls);
     Step::Write(Box::new(PreparedWrite { command, pending }))
+}
+
+/// The controls of an unreadable update are unknown, so it may belong to the open transaction.
+fn fail_transaction(connection: &mut Connection, error: &MessageError) {
+    if let (Some(open), ErrorReply::Respond { message_id, tag, code }) = (&mut connection.transaction, error.reply())
+        && !matches!(tag, ResponseTag::SearchDone | ResponseTag::Compare)
+    {
+        open.fail(Some(message_id), &Answer::unreadable(code, error));
+    }
 }
 
 /// Returns the message id if a bound client has sent a search beyond the ordinary limits.

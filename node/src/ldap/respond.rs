@@ -90,6 +90,10 @@ impl Answer {
         Answer { matched_dn: view.spelled(&self.matched_dn).into_owned(), ..self }
     }
 
+    pub fn unreadable(code: ResultCode, error: &MessageError) -> Answer {
+        Answer::new(code, error.to_string())
+    }
+
     pub fn code(&self) -> ResultCode {
         self.code
     }
@@ -519,7 +523,7 @@ pub fn disconnect(out: &mut Vec<u8>, why: Disconnect) {
 pub fn unreadable(out: &mut Vec<u8>, error: &MessageError) -> bool {
     match error.reply() {
         ErrorReply::Respond { message_id, tag, code } => {
-            result(out, message_id, tag, &Answer::new(code, error.to_string()));
+            result(out, message_id, tag, &Answer::unreadable(code, error));
             true
         }
         ErrorReply::Ignore => true,

@@ -10,7 +10,7 @@ use bindery_tests::client::{Asked, Client, Outcome, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{SUFFIX, stop_equal};
-use bindery_tests::support::{dn, eventually, found, loaded, login, people, single};
+use bindery_tests::support::{dn, eventually, found, load, loaded, login, people, single};
 use bindery_wire::extended::{PasswordModifyRequest, TransactionEnd, decode_transaction_end_response};
 use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ChangeOperation::{Add, Increment};
@@ -119,6 +119,42 @@ fn a_transaction_that_is_too_long_or_interrupted_by_a_bind_changes_nothing() {
     assert_eq!(found(&cluster.nodes[0], "(uid=t*)"), Some(0));
     transaction(&mut admin(&cluster.nodes[0]), true, add(1000)).unwrap().ok();
     assert_eq!(found(&cluster.nodes[0], "(uid=t*)"), Some(1000));
+}
+
+#[test]
+fn an_unreadable_update_makes_the_commit_fail() {
+    let cluster = loaded(single(), &people(1));
+    let updates = |client: &mut Client| {
+        client.add_person(SUFFIX, "first")?.ok();
+        client.add(&dn("second"), &[("objectClass", &["account"]), ("description", &[])])?.is(2);
+        Ok(())
+    };
+    transaction(&mut admin(&cluster.nodes[0]), true, updates).unwrap().is(2);
+    assert_eq!(found(&cluster.nodes[0], "(uid=first)"), Some(0));
+}
+
+#[test]
+fn a_tree_delete_spares_an_entry_that_takes_its_name_meanwhile() {
+    let cluster = loaded(single(), &people(0));
+    let (node, tree) = (&cluster.nodes[0], format!("ou=tree,{SUFFIX}"));
+    let devices: String = (0..20_000).map(|n| format!("dn: cn=d{n},{tree}\nobjectClass: device\n\n")).collect();
+    load(node, &format!("dn: {tree}\nobjectClass: organizationalUnit\n\n{devices}"));
+    let (mut deleter, mut client) = (admin(node), admin(node));
+    let mut delete = None;
+    let swap = |client: &mut Client| {
+        client.modify_dn(&tree, "ou=old", true, None)?.ok();
+        client.add(&tree, &[("objectClass", &["organizationalUnit"])])?.ok();
+        client.add_person(&tree, "new")?.ok();
+        let mut watcher = admin(node);
+        let send = |own: &mut Client| own.send_together(|own| drop(own.delete(&tree)));
+        delete = Some(deleter.with(&[Asked::flag(control::TREE_DELETE)], send).start);
+        while values(&mut watcher, &tree, "numSubordinates") == ["20000"] {}
+        Ok(())
+    };
+    let (swapped, deleted) = (transaction(&mut client, true, swap).unwrap(), delete.unwrap());
+    // On a busy machine, the deletion can end first.
+    let codes = (swapped.code, deleter.receive_outcome(deleted).unwrap().code, found(node, "(uid=new)"));
+    assert!(matches!(codes, (0, 32, Some(1)) | (32, 0, Some(0))), "{codes:?}");
 }
 
 #[test]

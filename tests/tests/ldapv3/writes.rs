@@ -142,10 +142,26 @@ fn a_user_deletes_a_large_tree_only_with_the_right_to_delete_its_entries() {
     set_rules(node, &format!("access to dn.base=cn=d77,{tree} by users read\naccess to * by users write by * auth"));
     delete().is(50);
     assert_eq!(found(node, "(objectClass=device)"), Some(5000));
-    set_rules(node, "access to * by users write by * auth");
+    set_rules(node, "access to attrs=entryUUID by * none\naccess to * by users write by * auth");
     delete().ok();
     assert_eq!(found(node, "(objectClass=device)"), Some(0));
     admin(node).search(&search(&tree, "(&)")).unwrap().outcome.is(32);
+}
+
+#[test]
+fn a_modify_without_changes_leaves_a_trace_only_if_the_client_may_write() {
+    let cluster = loaded(single(), &people(2));
+    let node = &cluster.nodes[0];
+    set_rules(node, "access to attrs=sn by self write\naccess to * by users read by anonymous auth");
+    let (mut client, stamp) = (login(node, "u0"), |uid| values(&mut admin(node), &dn(uid), "entryCSN"));
+    let before = ["u0", "u1"].map(stamp);
+    for uid in ["u0", "u1"] {
+        client.modify(&dn(uid), &[]).unwrap().ok();
+    }
+    client.with(&[reading(control::PRE_READ, &["cn"])], |client| client.modify(&dn("u1"), &[])).is(50);
+    client.modify(&dn("absent"), &[]).unwrap().is(32);
+    assert_ne!(stamp("u0"), before[0]);
+    assert_eq!(stamp("u1"), before[1]);
 }
 
 #[test]

@@ -225,8 +225,13 @@ impl Table {
     /// Returns whether the client may learn that the entry exists. Write access to one attribute,
     /// such as the client's own password, is enough.
     pub fn discloses_entry(&self) -> bool {
+        self.entry != Rights::NONE || self.may_write_any()
+    }
+
+    /// Returns whether the client may add or delete a value of some attribute.
+    pub(crate) fn may_write_any(&self) -> bool {
         let mut attributes = self.special.iter().flat_map(|(id, _)| self.variants(*id)).chain([self.rest]);
-        self.entry != Rights::NONE || attributes.any(|rights| rights.has_any(Rights::WRITE))
+        attributes.any(|rights| rights.has_any(Rights::WRITE))
     }
 
     /// Returns whether this table grants read access to everything that `other` does.

@@ -58,6 +58,14 @@ impl ReadView {
         require_true(outcome?)
     }
 
+    /// Returns an assertion that holds for the entry `name` alone, whatever it is called later.
+    /// There is none if `identity` may not search its `entryUUID`.
+    pub fn identifying_assertion(&self, name: &str, identity: &Identity) -> Option<Filter> {
+        let uuid = self.stored_values(self.locate(name, identity).ok()?, "entryUUID").ok()?.pop()?;
+        let filter = Filter::parse(&format!("(entryUUID={})", str::from_utf8(&uuid).ok()?)).ok()?;
+        self.require_assertion(name, identity, &filter).is_ok().then_some(filter)
+    }
+
     /// Checks that `filter` is True for the root DSE. See [`ReadView::root_dse`] for `server`.
     ///
     /// # Errors

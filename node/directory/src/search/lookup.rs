@@ -80,6 +80,14 @@ impl ReadView {
         self.known(name, &self.asker(identity)).map(drop)
     }
 
+    /// Returns whether `identity` may write any attribute of the entry `name`.
+    ///
+    /// # Errors
+    /// Fails like [`ReadView::require_known`].
+    pub fn may_modify(&self, name: &str, identity: &Identity) -> Result<bool, OpError> {
+        Ok(self.known(name, &self.asker(identity))?.1.may_write_any())
+    }
+
     /// Returns the refusal for a missing or hidden entry. Its `matchedDN` is the first entry, from
     /// `nearest` upwards, that the requester may see.
     pub(crate) fn missing(

@@ -1,12 +1,12 @@
 //! Modify (RFC 4511 4.6, RFC 4525).
 
-use bindery_directory::PROTOCOL_LEVEL;
 use bindery_directory::command::{ChangeKind, Command, WriteControls};
 use bindery_directory::op::modify;
+use bindery_directory::{Identity, PROTOCOL_LEVEL};
 use bindery_wire::request::{ChangeOperation, ModifyRequest};
 
 use super::request::{check_values, description_text, dn_text, require_here};
-use super::{admin_entry, password};
+use super::{admin_entry, password, write};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -58,7 +58,18 @@ pub async fn modify(
         }
     }
     let is_repeated = connection.vacated.as_ref().is_some_and(|name| name.is_repeated_by(view, &request));
+    let touched = (request.changes.is_empty() && connection.identity != Identity::Admin).then(|| request.dn.clone());
     let mut command = modify::prepare_with(view, &connection.identity, request, controls.leniency())?;
+    // Apply checks the right for each change, so without any it would let every reader become the
+    // last modifier and fill the history. Programs expect success, which takes no command.
+    if let Some(dn) = touched
+        && !view.may_modify(&dn, &connection.identity)?
+    {
+        return Err(match write::is_plain(&command, controls) && controls.rare().assertion.is_none() {
+            true => Answer::success(),
+            false => Answer::insufficient_access("no access to change this entry"),
+        });
+    }
     if is_repeated {
         let permissive = WriteControls { permissive: true, ..WriteControls::default() };
         (command.level, command.controls) = (PROTOCOL_LEVEL, Some(Box::new(permissive)));

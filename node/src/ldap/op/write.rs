@@ -1,7 +1,7 @@
 //! The last step of every write operation: replicates the command and returns the outcome.
 
 use bindery_directory::command::{Command, Operation, ReadEntry, WriteControls};
-use bindery_directory::{PROTOCOL_LEVEL, ReadView, Vacated};
+use bindery_directory::{OpError, OpErrorKind, PROTOCOL_LEVEL, ReadView, Vacated};
 use bindery_model::entry_codec::put_partial_attribute;
 use bindery_wire::ResultCode;
 use bindery_wire::control::read_entry;
@@ -83,14 +83,9 @@ async fn perform(
     let written = connection.server.writes.write(command).await?;
     connection.vacated = vacated.or(connection.vacated.take());
     settle(connection, written.index, written.done.repair).await;
-    let mut has_more = written.done.more && !rare.write.no_op;
-    while let Some(step) = rest.as_ref().filter(|_| has_more) {
-        let step = sign(connection, step.clone())?;
-        let written = connection.server.writes.write(step).await;
-        let written =
-            written.map_err(|error| Answer::from(error).advising("a part of the subtree has been deleted"))?;
-        settle(connection, written.index, written.done.repair).await;
-        has_more = written.done.more;
+    if let Some(step) = rest.filter(|_| written.done.more && !rare.write.no_op) {
+        let deleted = delete_rest(connection, step, written.done.entry_id).await;
+        deleted.map_err(|answer| answer.advising("a part of the subtree has been deleted"))?;
     }
     let answer = match policy {
         _ if rare.write.no_op => Answer::no_operation(),
@@ -99,6 +94,26 @@ async fn perform(
     };
     let copies = written.done.reads.iter().map(|read| read_control(&connection.latest(), read));
     Ok(copies.fold(answer, |answer, (oid, value)| answer.with_control(oid, value)))
+}
+
+/// Repeats the `step` of a tree delete until the entry `top` is gone.
+async fn delete_rest(connection: &mut Connection, step: Command, top: u64) -> Result<(), Answer> {
+    let replaced = || Answer::from(OpError::new(OpErrorKind::NoSuchObject, "the entry has been renamed or deleted"));
+    // Between two steps, another entry can take the name.
+    let view = connection.catch_up().await?;
+    let dn = view.dn_of(top)?.ok_or_else(replaced)?;
+    let step = step.asserting(view.identifying_assertion(&dn, &connection.identity).as_ref());
+    drop(view);
+    loop {
+        let step = sign(connection, step.clone())?;
+        let written = connection.server.writes.write(step).await.map_err(Answer::from);
+        let written =
+            written.map_err(|own| if own.code() == ResultCode::ASSERTION_FAILED { replaced() } else { own })?;
+        settle(connection, written.index, written.done.repair).await;
+        if !written.done.more {
+            return Ok(());
+        }
+    }
 }
 
 /// Makes the open transaction fail if the message `id` was meant for it, and has been refused.
