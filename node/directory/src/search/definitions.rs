@@ -21,6 +21,11 @@ impl ReadView {
                     Ok(url) if is_never(&url.filter, true) => {
                         "its filter cannot match; check the names of its attributes and its values".to_owned()
                     }
+                    Ok(url) if url.tested.iter().any(|id| self.config.virtuals.get(*id).is_some()) => {
+                        let why = "a member URL tests a computed attribute, which it never finds".to_owned();
+                        found.push((self.dn_of(group)?.unwrap_or_default(), why));
+                        continue;
+                    }
                     Ok(url) if groups.base_of(&url)?.is_none() => "its base does not exist".to_owned(),
                     Ok(_) => continue,
                 };

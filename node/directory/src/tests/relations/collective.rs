@@ -101,6 +101,7 @@ fn a_member_url_is_reported_if_its_base_is_missing_or_its_filter_cannot_match() 
         (TOP, "(|(uid=ann)(typo=1))", None),
         (TOP, "(!(&(uid=bob)(typo=1)))", None),
         ("ou=gone,dc=example,dc=com", "(uid=ann)", Some("base does not exist")),
+        (TOP, "(hasSubordinates=FALSE)", Some("computed attribute")),
         (TOP, "(typo=1)", Some("filter cannot match")),
         (TOP, "(&(uid=ann)(!(typo=1)))", Some("filter cannot match")),
         (TOP, "(!(|(uid=bob)(uidNumber=many)))", Some("filter cannot match")),
