@@ -25,6 +25,6 @@ mod snapshot;
 mod stream;
 pub(crate) mod undefined;
 
-pub use handler::dump::write_all as write_ldif;
+pub use handler::dump::{warnings as export_warnings, write_all as write_ldif};
 pub use server::{ListenError, serve};
 pub use shared::AdminParts;

@@ -302,7 +302,12 @@ impl admin_server::Admin for AdminService {
 
     async fn dump(&self, request: Request<DumpRequest>) -> Result<Response<Self::DumpStream>, Status> {
         let request = audit::about(request, |asked| asked.base.clone());
-        let view = self.export_view(request.local).await?;
+        let mut view = self.export_view(request.local).await?;
+        // Unlike a backup, LDIF cannot carry the work that remains. That work needs a quorum.
+        if view.unfinished_repairs() > 0 && !request.local {
+            drop(view);
+            view = self.shared.parts.reads.fully_repaired().await;
+        }
         dump::start(view, request).map(Response::new)
     }
 
@@ -347,7 +352,11 @@ impl admin_server::Admin for AdminService {
     ) -> Result<Response<ChangeConfigReply>, Status> {
         let client = audit::client(&request);
         let request = audit::about(request, |asked| audit::list(&asked.changes, config::describe));
-        let view = self.shared.view_for_change().await?;
+        let mut view = self.shared.view_for_change().await?;
+        if view.unfinished_repairs() > 0 && request.changes.iter().any(config::concerns_references) {
+            drop(view);
+            view = self.shared.parts.reads.fully_repaired().await;
+        }
         let before = view.settings().clone();
         let (commands, warnings) = self.blocking(move || config::prepare(&view, request)).await?;
         let changed = u32::try_from(commands.len()).unwrap_or(u32::MAX);

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use bindery_ctl::dump::{DumpArgs, Sink};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED, output};
+use bindery_directory::command::{Body, LogEntry, LogPosition, Reply, Stamp};
+use bindery_directory::op::upkeep;
 use bindery_directory::{Applied, Directory, DirectoryOptions, Walk};
 use bindery_model::filter::Filter;
 use bindery_model::ldif::Writer;
@@ -14,7 +16,7 @@ use bindery_store::{OsFiles, StoreOptions};
 use super::restore::unpack;
 use super::scratch::Scratch;
 use super::support::print_error;
-use crate::admin::{self, undefined};
+use crate::admin;
 use crate::error::AnyError;
 
 /// The page cache can be small, because entries are read once, in DN order.
@@ -62,6 +64,11 @@ pub fn main(args: &DumpArgs) -> u8 {
     }
 }
 
+/// An unpacked backup belongs to no cluster, but keeps its log index.
+fn position(index: u64) -> LogPosition {
+    LogPosition { term: 0, leader: 0, index }
+}
+
 /// Unpacks a backup in `TMPDIR`. The directory lasts as long as its folder.
 pub(super) fn open(backup: &Path) -> Result<(Scratch, Directory), AnyError> {
     let temporary = std::env::temp_dir();
@@ -71,10 +78,31 @@ pub(super) fn open(backup: &Path) -> Result<(Scratch, Directory), AnyError> {
     let failed =
         |why: AnyError| format!("cannot unpack {} in {} (TMPDIR): {why}", backup.display(), temporary.display());
     let unpacked = unpack(&mut file, &scratch.path(), store.clone()).map_err(failed)?;
-    unpacked.finish(|_| Applied::default()).map_err(|error| failed(error.into()))?;
+    let applied = |index| Applied { position: Some(position(index)), membership: None };
+    unpacked.finish(applied).map_err(|error| failed(error.into()))?;
     let options = DirectoryOptions { store, ..DirectoryOptions::default() };
     let directory = Directory::open(Arc::new(OsFiles), &scratch.path(), options)?;
     Ok((scratch, directory))
+}
+
+/// Updates the references that the backup has caught halfway, as the leader of a restored cluster
+/// would. Stops early if that takes an index that is still being built.
+fn finish_repairs(directory: &Directory) -> Result<(), AnyError> {
+    loop {
+        let view = directory.view();
+        let Some(command) = upkeep::prepare(&view).filter(|_| view.unfinished_repairs() > 0) else { return Ok(()) };
+        let position = position(view.applied_index() + 1);
+        drop(view);
+        let stamp = Stamp { time_us: directory.time_us() + 1, random: [0; 16] };
+        let body = Body::Command { stamp, payload: command.to_payload()? };
+        let replies = directory.apply(&[LogEntry { position, body }])?;
+        if !replies.iter().all(|reply| matches!(Reply::from_bytes(reply), Reply::Done(_))) {
+            return Ok(());
+        }
+        if directory.needs_checkpoint() {
+            directory.checkpoint()?;
+        }
+    }
 }
 
 /// Returns the number of entries, or `None` if nobody reads them any more.
@@ -85,9 +113,10 @@ fn dump(args: &DumpArgs) -> Result<Option<u64>, AnyError> {
         text => Some(Filter::parse(text).map_err(|error| format!("{text}: {error}"))?),
     };
     let (_scratch, directory) = open(backup)?;
+    finish_repairs(&directory)?;
     let view = directory.view();
     let walk = Walk::new(view.clone(), &args.base)?;
-    output::warn(filter.as_ref().and_then(|filter| undefined::in_search(filter, view.schema())).as_slice());
+    output::warn(&admin::export_warnings(&view, filter.as_ref()));
     let mut sink = args.sink()?;
     let mut writer = Writer::new(BufWriter::with_capacity(CHUNK_BYTES, Output { sink: &mut sink, is_closed: false }))
         .wrapping(!args.no_wrap);

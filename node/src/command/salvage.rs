@@ -18,6 +18,7 @@ use super::offline::{self, ReplayError};
 use super::scratch::Scratch;
 use super::serve::ServeArgs;
 use super::support::print_error;
+use crate::admin;
 use crate::config::Config;
 use crate::error::AnyError;
 use crate::host::lock::{self, LockError};
@@ -91,6 +92,7 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
         output::note(&format!("warning: any writes after log index {index} are missing: {why}"));
     }
     check(&directory, backup.as_ref().map(|(_, backup)| backup))?;
+    output::warn(&admin::export_warnings(&directory.view(), None));
     let (mut writer, mut counts) = (Writer::new(BufWriter::new(&mut sink)), Counts::default());
     let backup = backup.as_ref().map(|(_, directory)| directory.view());
     directory.salvage(backup.as_ref(), |found| export(&found, &mut writer, &mut counts))?;

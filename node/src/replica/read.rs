@@ -338,17 +338,24 @@ impl Reads {
     /// Waits until the references for the change at log index `repair` are updated, at most for
     /// [`limits::REPAIR_WAIT`]. Returns the log index reached.
     pub async fn wait_for_repair(&self, repair: u64) -> u64 {
+        self.await_repairs(|view| !view.is_repairing(repair)).await.applied_index()
+    }
+
+    /// Returns the next version in which all references are up to date. After
+    /// [`limits::REPAIR_WAIT`], returns the latest one.
+    pub async fn fully_repaired(&self) -> ReadView {
+        self.await_repairs(|view| view.unfinished_repairs() == 0).await
+    }
+
+    async fn await_repairs(&self, is_done: impl Fn(&ReadView) -> bool) -> ReadView {
         let deadline = Instant::now() + limits::REPAIR_WAIT;
         loop {
-            let (index, is_repairing) = {
-                let view = self.latest();
-                (view.applied_index(), view.is_repairing(repair))
+            let index = match self.latest() {
+                view if is_done(&view) || Instant::now() >= deadline => return view,
+                view => view.applied_index(),
             };
-            if !is_repairing
-                || Instant::now() >= deadline
-                || self.cluster.wait_applied(index + 1, deadline).await.is_err()
-            {
-                return index;
+            if self.cluster.wait_applied(index + 1, deadline).await.is_err() {
+                return self.latest();
             }
         }
     }

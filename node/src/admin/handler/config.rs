@@ -39,6 +39,18 @@ pub fn get(view: &ReadView) -> GetConfigReply {
     }
 }
 
+/// These settings select the attributes that follow a rename. One under way would stop halfway.
+const REFERENCE_SETTINGS: [&str; 2] = ["references.attributes", "groups.member_of"];
+
+/// Returns whether a change must wait until all references are up to date.
+pub fn concerns_references(change: &ConfigChange) -> bool {
+    match &change.change {
+        Some(Change::Set(set)) => REFERENCE_SETTINGS.contains(&&*set.name),
+        Some(Change::Unset(name)) => REFERENCE_SETTINGS.contains(&&**name),
+        _ => false,
+    }
+}
+
 /// Returns the commands for the requested changes, and warnings for the administrator. A change
 /// that is already in effect produces no command.
 pub fn prepare(view: &ReadView, request: ChangeConfigRequest) -> Result<(Vec<Command>, Vec<String>), Status> {
@@ -55,6 +67,11 @@ pub fn prepare(view: &ReadView, request: ChangeConfigRequest) -> Result<(Vec<Com
     let mut warnings = access_review::review(view, &next, guard_access)?;
     warnings.extend(lost_backslash);
     let is_same = |name| next.value(name) == view.settings().value(name);
+    if view.unfinished_repairs() > 0 && !REFERENCE_SETTINGS.into_iter().all(is_same) {
+        let why =
+            "the references to a renamed or deleted entry are still being updated; nothing was changed; try again";
+        return Err(Status::failed_precondition(why));
+    }
     if next.custom_access_rules().is_some() && is_same(ACCESS_RULES) && !is_same("access.preset") {
         warnings.push("the custom access rules replace the preset; \"bindery access preset\" deletes them".to_owned());
     }

@@ -85,10 +85,18 @@ fn run(view: &ReadView, walk: Walk, filter: Option<&Filter>, no_wrap: bool, repl
         Err(_) if writer.get_mut().gone => return Ok(()),
         Err(error) => return Err(error),
     };
-    let warnings = Vec::from_iter(filter.and_then(|filter| undefined::in_search(filter, view.schema())));
-    let summary = DumpSummary { entries, no_wrap, applied: Some(view.applied_index()), warnings };
+    let summary =
+        DumpSummary { entries, no_wrap, applied: Some(view.applied_index()), warnings: warnings(view, filter) };
     stream::send(replies, Ok(DumpReply { message: Some(dump_reply::Message::Summary(summary)) }));
     Ok(())
+}
+
+/// Returns why an export of `view` may not be what the user expects.
+pub fn warnings(view: &ReadView, filter: Option<&Filter>) -> Vec<String> {
+    let stale = "the references to a renamed or deleted entry were still being updated, so groups in this export \
+                 may list its old name";
+    let stale = (view.unfinished_repairs() > 0).then(|| stale.to_owned());
+    filter.and_then(|filter| undefined::in_search(filter, view.schema())).into_iter().chain(stale).collect()
 }
 
 /// Writes the entries that match `filter`, and returns their number.
