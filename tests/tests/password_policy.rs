@@ -269,6 +269,8 @@ fn only_a_new_password_ends_a_reset() {
         ada.with(&permissive, |ada| ada.modify(ADA, changes)).is(code);
         assert_eq!(account(node, ADA)["state"], "must change", "{changes:?}");
     }
+    ada.modify(ADA, &[(Delete, "userPassword", &[])]).unwrap().ok();
+    ada.search(&search(ADA, "(objectClass=*)")).unwrap().outcome.is(50);
     ada.modify(ADA, &[(Replace, "userPassword;binary", &["{CLEARTEXT}{my}own"])]).unwrap().ok();
     bind(node, ADA, "{my}own").ok();
     assert_eq!(account(node, ADA)["state"], "ok");

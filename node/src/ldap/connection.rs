@@ -389,8 +389,10 @@ impl Connection {
     /// cannot be read.
     pub(super) fn password_is_reset(&self) -> bool {
         let Identity::User { id, .. } = &self.identity else { return false };
-        let account = self.server.reads.latest().account(*id);
-        account.map_or(true, |account| account.is_some_and(|account| account.policy.must_change(&account.state)))
+        let view = self.server.reads.latest();
+        // Deleting the password clears the reset too, but chooses no new one.
+        view.stored_values(*id, "userPassword").map_or(true, |values| values.is_empty())
+            || view.account(*id).map_or(true, |account| account.is_some_and(|own| own.policy.must_change(&own.state)))
     }
 
     /// Returns whether the last view may be stale and the client has asked to be told.

@@ -194,12 +194,13 @@ pub async fn authorise(
     let is_right = logins.verify(&parts.passwords, attempt, &stored, &password, is_admin).await?;
     let paced = parts.passwords.throttle().pace(Account::Admin, &user, peer.map(|peer| peer.ip()), is_right).await;
     paced.map_err(|error| Status::resource_exhausted(error.to_string()))?;
-    if is_right {
+    // The wait may have outlasted a change of the password.
+    if is_right && stored == [parts.directory.view().settings().admin_password()] {
         parts.passwords.admitted(&attempt);
         return Ok(Some(user));
     }
     if parts.passwords.log_limit().allows() {
-        tracing::warn!(peer = ?peer, "administration refused: wrong name or password");
+        tracing::warn!(peer = peer.map(tracing::field::display), "administration refused: wrong name or password");
     }
     tokio::time::sleep(WRONG_PASSWORD_PAUSE).await;
     Err(Status::unauthenticated("wrong administrator name or password"))

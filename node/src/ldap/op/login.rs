@@ -16,6 +16,9 @@ use crate::net::transport::Transport;
 use crate::password::throttle::{Account, source_of};
 use crate::password::{Attempt, LastLogin, LoginError};
 
+/// Each round can take a slow hash, and no ordinary account changes more often during one login.
+const CONFIRMATIONS_MAX: usize = 3;
+
 /// Stands in for a name without a password, so that its failure takes as long as a real one.
 struct Decoy {
     account: Account,
@@ -60,15 +63,19 @@ pub(super) async fn log_in(
     if matches!(proof, Proof::Password(password, _) if password.len() > limits::PASSWORD_BYTES) {
         return Err(Answer::invalid_credentials());
     }
-    let (target, rehashes) = {
+    let (mut target, rehashes, index) = {
         let view = connection.view(controls).await?;
         (
             view.bind_target_reusing(name, std::mem::take(&mut connection.last_bind))?,
             view.settings().in_force().rehashes,
+            view.applied_index(),
         )
     };
     connection.release_view();
-    let verdict = try_password(connection, name, target.as_ref(), proof, PasswordEvent::Login).await?;
+    let mut verdict = try_password(connection, name, target.as_ref(), proof, PasswordEvent::Login).await?;
+    if verdict.admitted && connection.server.reads.inspect(ReadView::applied_index) != index {
+        verdict = Box::pin(confirm(connection, name, &mut target, proof, verdict)).await?;
+    }
     if let (Some(target), Proof::Password(password, _)) =
         (target.as_ref().filter(|_| rehashes && verdict.admitted), proof)
     {
@@ -89,6 +96,31 @@ pub(super) async fn log_in(
     }
     connection.must_change = verdict.must_change;
     Ok(answer)
+}
+
+/// A login can wait for seconds, and the account may get a new password or a lock meanwhile. The
+/// proof is then tried again, because a new hash may be one of the same password.
+async fn confirm(
+    connection: &mut Connection,
+    name: &str,
+    target: &mut Option<BindTarget>,
+    proof: Proof<'_>,
+    mut verdict: BindVerdict,
+) -> Result<BindVerdict, Answer> {
+    for _ in 0..CONFIRMATIONS_MAX {
+        let now = connection.server.reads.latest().bind_target(name)?;
+        // If there was an account already, its policy has judged the state after the wait.
+        let is_same = target.as_ref().zip(now.as_ref()).is_some_and(|(then, now)| {
+            (&then.identity, &then.passwords) == (&now.identity, &now.passwords)
+                && (then.account.is_some() || now.account.is_none())
+        });
+        if is_same || !verdict.admitted {
+            return Ok(verdict);
+        }
+        *target = now;
+        verdict = try_password(connection, name, target.as_ref(), proof, PasswordEvent::Login).await?;
+    }
+    Err(Answer::busy("this account keeps changing; try again"))
 }
 
 /// Decides a proof that needs no hash, or that another server may verify.
@@ -190,7 +222,11 @@ async fn judge(connection: &mut Connection, dn: &str, id: u64, event: PasswordEv
     let log = connection.server.passwords.log_limit();
     let judged = connection.server.accounts.judge(id, event, connection.link.address(), log).await?;
     if event == PasswordEvent::Wrong && judged.verdict.locked && log.allows() {
-        tracing::warn!(dn, peer = ?connection.link.peer, "account locked: too many wrong passwords");
+        tracing::warn!(
+            dn,
+            peer = connection.link.peer.map(tracing::field::display),
+            "account locked: too many wrong passwords"
+        );
     }
     if let Some(index) = judged.written {
         connection.wrote(index);
