@@ -111,7 +111,7 @@ groups:
           summary: "{{ $labels.instance }} fails {{ $value | printf \"%.1f\" }} requests per second with result {{ $labels.result }}"
           description: "The diagnostic messages and the node's log say why."
       - alert: BinderyPasswordGuessing
-        expr: sum(rate(bindery_ldap_operations_total{operation="bind",result="invalidCredentials"}[5m])) > 5
+        expr: sum(rate(bindery_ldap_operations_total{operation="bind",result=~"invalidCredentials|busy"}[5m])) > 5
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -228,7 +228,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'bindery_ldap_operations_total{operation="bind",result="invalidCredentials",instance="a"}', values: "0+180x30"}
-      - {series: 'bindery_ldap_operations_total{operation="bind",result="invalidCredentials",instance="b"}', values: "0+240x30"}
+      - {series: 'bindery_ldap_operations_total{operation="bind",result="busy",instance="b"}', values: "0+240x30"}
       - {series: 'bindery_ldap_operations_total{operation="bind",result="success",instance="a"}', values: "0+900x30"}
       - {series: 'bindery_ldap_operations_total{operation="bind",result="success",instance="b"}', values: "0+900x30"}
     alert_rule_test:

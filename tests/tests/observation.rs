@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use bindery_tests::client::{Client, search};
+use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::http::{get, metric};
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
-use bindery_tests::support::wait_within;
+use bindery_tests::support::{bindery, fails, file, wait_within};
+use bindery_wire::oid::control;
 use bindery_wire::request::ChangeOperation;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,6 +38,7 @@ fn every_operation_is_counted_by_its_result() {
     for _ in 0..5 {
         assert_eq!(client.search(&search(SUFFIX, "(uid=ada)")).unwrap().ok().entries.len(), 1);
     }
+    client.add(&dn, &[("description", &[])]).unwrap().is(2);
     client.bind(&dn, "wrong").unwrap().is(49);
     let after = metrics();
     let grown = |labels: &str| {
@@ -46,6 +48,7 @@ fn every_operation_is_counted_by_its_result() {
     for (labels, count) in [
         ("operation=\"add\",result=\"success\"", 2.0),
         ("operation=\"add\",result=\"entryAlreadyExists\"", 1.0),
+        ("operation=\"add\",result=\"protocolError\"", 1.0),
         ("operation=\"modify\",result=\"success\"", 1.0),
         ("operation=\"compare\",result=\"compareTrue\"", 1.0),
         ("operation=\"search\",result=\"success\"", 5.0),
@@ -120,6 +123,25 @@ fn without_a_quorum_a_node_is_ready_only_for_reads() {
     }
     await_write_check(http, 503);
     assert_eq!(get(http, "/ready").unwrap().0, 200);
+}
+
+#[test]
+fn writes_and_refused_commands_are_logged_at_any_level() {
+    let extra = "[log]\nlevel = \"error\"".to_owned();
+    let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, extra, ..ClusterOptions::default() });
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "log.access", "changes"]);
+    let mut client = Client::admin(node.ldap).unwrap();
+    let asked = [Asked::new(control::TRANSACTION, |out| out.push(b'1'))];
+    wait_within(TIMEOUT, "a line for the write", || {
+        client.with(&asked, |client| client.delete(SUFFIX)).is(53);
+        node.output().contains(&format!("delete \"{SUFFIX}\" in a transaction"))
+    });
+    let (endpoint, password) = (node.grpc.to_string(), file(node, "password", "wrong"));
+    let dump = ["dump", "--endpoint", &endpoint, "--user", ADMIN_DN, "--password-file", &password];
+    fails(&bindery(&dump).output().unwrap(), "wrong administrator name");
+    let log = node.output();
+    assert!(log.lines().any(|line| line.contains("\"Dump\"") && line.contains("outcome=Unauthenticated")), "{log}");
 }
 
 #[test]

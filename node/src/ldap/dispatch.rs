@@ -58,7 +58,7 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Tr
     let message = match decoded {
         Ok(message) => message,
         Err(error) => {
-            fail_transaction(connection, &error);
+            note_unreadable(connection, &error);
             if respond::unreadable(&mut connection.output, &error) {
                 return Step::Answered;
             }
@@ -162,13 +162,17 @@ async fn prepare(
     Step::Write(Box::new(PreparedWrite { command, pending }))
 }
 
-/// The controls of an unreadable update are unknown, so it may belong to the open transaction.
-fn fail_transaction(connection: &mut Connection, error: &MessageError) {
-    if let (Some(open), ErrorReply::Respond { message_id, tag, code }) = (&mut connection.transaction, error.reply())
-        && !matches!(tag, ResponseTag::SearchDone | ResponseTag::Compare)
-    {
-        open.fail(Some(message_id), &Answer::unreadable(code, error));
+/// Gives a request that cannot be decoded the effects of any other refused one.
+fn note_unreadable(connection: &mut Connection, error: &MessageError) {
+    let ErrorReply::Respond { message_id, tag, code } = error.reply() else { return };
+    let answer = Answer::unreadable(code, error);
+    match (tag, &mut connection.transaction) {
+        (ResponseTag::Bind, _) => connection.forget_identity(),
+        (ResponseTag::SearchDone | ResponseTag::Compare, _) | (_, None) => {}
+        // Its controls are unknown, so it may belong to the transaction.
+        (_, Some(open)) => open.fail(Some(message_id), &answer),
     }
+    connection.answered(Operation::answered_by(tag), &answer, None, |_| format!("unreadable: {error}"));
 }
 
 /// Returns the message id if a bound client has sent a search beyond the ordinary limits.
@@ -269,7 +273,9 @@ fn conclude(
     let response_controls: Vec<Control<'_>> = policy_control.chain(copy_control).collect();
     respond::result_with(&mut connection.output, id, tag, answer, &response_controls);
     connection.must_change = connection.must_change && connection.password_is_reset();
-    connection.answered(Operation::answered_by(tag), answer, None, |_| what());
+    // Only the end of a transaction tells whether its updates have happened.
+    let queued = if controls.rare().transaction.is_some() { " in a transaction" } else { "" };
+    connection.answered(Operation::answered_by(tag), answer, None, |_| what() + queued);
 }
 
 /// Responds to a request without performing it.

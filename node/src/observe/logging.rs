@@ -14,9 +14,11 @@ use crate::config::{Log, LogFormat};
 
 /// Sends the log to standard error.
 pub fn start(log: &Log) {
-    // The audit log stays enabled regardless of the log level.
-    let filter =
-        format!("{},bindery::audit=info", log.directives).parse::<EnvFilter>().expect("validated by config::load");
+    // The audit log stays enabled regardless of the log level. So does the access log, which has
+    // its own setting, unless a directive names it.
+    let filter = format!("bindery::access=info,{},bindery::audit=info", log.directives)
+        .parse::<EnvFilter>()
+        .expect("validated by config::load");
     // A failed write, as on a full disk, would be reported to the same file and then panic.
     let builder = tracing_subscriber::fmt().log_internal_errors(false).with_env_filter(filter);
     let lines = |is_json, notice| Arc::new(Lines { outlet: Mutex::new(Outlet::new(io::stderr(), notice)), is_json });

@@ -116,6 +116,8 @@ fn u119_one_cheap_search_without_an_index_is_no_warning() {
         has(&indexes.to_string(), "(description=?)");
         assert_eq!(indexes["level"], level);
     }
+    node.admin_ok(&["index", "add", "description", "eq"]);
+    eventually(node, |node| node.finding("indexes")["level"] == "ok");
 }
 
 #[test]

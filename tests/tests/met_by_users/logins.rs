@@ -28,6 +28,8 @@ fn u02_account_show_says_why_no_password_works() {
         let uid = format!("x{n}");
         load(node, &person(&uid, stored));
         assert_eq!(show(&uid)["state"], "unusable password");
+        // The text in braces may be part of a password, which a viewer must not see.
+        assert!(!node.finding("passwords").to_string().contains("NEW"));
         has(&node.admin_ok(&["account", "show", &dn(&uid)]), reason);
     }
     load(node, &person("both", &format!("{{CRYPT}}*\nuserPassword: {HASH}")));
@@ -177,6 +179,36 @@ fn u134_guessing_slows_down_on_all_connections_together_and_is_logged() {
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("many wrong passwords")).collect();
     assert!((1..=2).contains(&lines.len()), "{log}");
     has(lines[0], "127.0.0.1");
+}
+
+#[test]
+fn a_login_that_is_slowed_down_sees_what_happens_to_its_account_meanwhile() {
+    let cluster = loaded(single(), &people(4));
+    let node = &cluster.nodes[0];
+    let replace = |uid, value| {
+        drop(Client::admin(node.ldap).unwrap().modify(&dn(uid), &[(Replace, "userPassword", &[value])]).unwrap().ok())
+    };
+    let cases: [(&str, &(dyn Fn() + Sync), u32); 4] = [
+        ("u0", &|| replace("u0", "another"), 49),
+        ("u1", &|| drop(node.admin_ok(&["account", "lock", &dn("u1")])), 49),
+        ("u2", &|| drop(Client::admin(node.ldap).unwrap().delete(&dn("u2")).unwrap().ok()), 49),
+        ("u3", &|| replace("u3", "secret"), 0),
+    ];
+    std::thread::scope(|scope| {
+        for (uid, change, code) in cases {
+            scope.spawn(move || {
+                // Having logged in, the connection of the owner bypasses the lane for floods.
+                let (mut owner, mut guesser) = (login(node, uid), Client::connect(node.ldap).unwrap());
+                (0..14).for_each(|_| drop(guesser.bind(&dn(uid), "guess").unwrap()));
+                let (sent, id) = (Instant::now(), owner.send_bind(&dn(uid), "secret").unwrap());
+                change();
+                // The login waits for two seconds. A busy machine may need longer for the change.
+                let is_in_time = sent.elapsed() < Duration::from_millis(1500);
+                let outcome = owner.receive_outcome(id).unwrap();
+                assert!(outcome.code == code || !is_in_time, "{uid}: {outcome:?}");
+            });
+        }
+    });
 }
 
 #[test]

@@ -36,6 +36,9 @@ impl Gate {
     }
 }
 
+/// The caller chooses the name of the method, and real ones are shorter.
+const COMMAND_CHARS_MAX: usize = 40;
+
 impl NamedService for Gate {
     const NAME: &'static str = <AdminServer<AdminService> as NamedService>::NAME;
 }
@@ -57,14 +60,20 @@ impl Service<http::Request<Body>> for Gate {
             let (permission, caller) = (Permission::of(head.uri.path()), head.extensions.get::<Caller>());
             let user = match authorise(listener, permission, caller, &metadata, &shared.parts, &logins).await {
                 Ok(user) => user,
-                Err(status) => return Ok(status.into_http()),
+                Err(status) => {
+                    // Anybody can cause refusals, so they must not flood the log.
+                    if permission != Permission::View && shared.parts.passwords.log_limit().allows() {
+                        record(&mut head, None, "unknown").outcome = status.code();
+                    }
+                    return Ok(status.into_http());
+                }
             };
             if let Some(seat) = caller.and_then(|caller| caller.seat.as_ref()) {
                 seat.leave();
             }
             // Status calls are not audited. Monitoring makes them every few seconds, and they
             // reveal no entries.
-            let mut record = (permission != Permission::View).then(|| record(&mut head, user));
+            let mut record = (permission != Permission::View).then(|| record(&mut head, user, "a local user"));
             let response = admin.call(http::Request::from_parts(head, body)).await?;
             if let Some(record) = &mut record {
                 record.outcome = Status::from_header_map(response.headers()).map_or(Code::Ok, |status| status.code());
@@ -75,7 +84,8 @@ impl Service<http::Request<Body>> for Gate {
 }
 
 /// Starts the audit record of a call. `user` is the caller's DN if it used a password.
-fn record(head: &mut http::request::Parts, user: Option<String>) -> Record {
+/// `nameless` describes a caller that has shown neither that nor a certificate.
+fn record(head: &mut http::request::Parts, user: Option<String>, nameless: &str) -> Record {
     let (who, from) = match (head.extensions.get::<Caller>(), head.extensions.get::<UdsConnectInfo>()) {
         (Some(caller), _) => (
             user.or_else(|| {
@@ -88,10 +98,10 @@ fn record(head: &mut http::request::Parts, user: Option<String>) -> Record {
             "admin.sock".to_owned(),
         ),
     };
-    let who = who.unwrap_or_else(|| "a local user".to_owned());
+    let who = who.unwrap_or_else(|| nameless.to_owned());
     head.extensions.insert(Origin(format!("{who} at {from}")));
     let subject = Subject::default();
     head.extensions.insert(subject.clone());
-    let command = head.uri.path().rsplit('/').next().unwrap_or_default().to_owned();
+    let command = head.uri.path().rsplit('/').next().unwrap_or_default().chars().take(COMMAND_CHARS_MAX).collect();
     Record { command, who, from, subject, outcome: Code::Cancelled }
 }

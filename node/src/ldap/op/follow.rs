@@ -96,7 +96,12 @@ impl Follower {
                 let stage = match cookie.mark {
                     Some(mark) if view.history_continues(mark)? => Stage::Probe(mark),
                     Some(mark) => {
-                        tracing::info!(peer = ?connection.link.peer, index = mark.index, "the history does not reach a sync cookie; sending all entries");
+                        let peer = connection.link.peer.map(tracing::field::display);
+                        tracing::info!(
+                            peer,
+                            index = mark.index,
+                            "the history does not reach a sync cookie; sending all entries"
+                        );
                         Stage::Content
                     }
                     None => Stage::Content,

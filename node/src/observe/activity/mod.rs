@@ -35,12 +35,17 @@ pub struct Activity {
 
 const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Keeps the access log in step with the replicated settings until `stop` is set.
+/// Keeps the access log in step with the replicated settings until `stop` is set. Also forgets the
+/// unindexed searches when an index is finished. Those that it does not help soon show up again.
 pub async fn follow_settings(activity: Arc<Activity>, directory: Directory, mut stop: watch::Receiver<bool>) {
+    let mut indexes = directory.view().indexes().clone();
     loop {
-        let settings = *directory.view().settings().in_force();
-        activity.set_access_log(settings.access_log);
-        activity.change_log.store(settings.change_log, Ordering::Relaxed);
+        let (settings, now) = directory.inspect(|view| (*view.settings().in_force(), view.indexes().clone()));
+        activity.set_access_log(settings.access_log, settings.change_log);
+        if now.iter().any(|index| !index.ready.is_empty() && indexes.ready(index.attribute, index.ready).is_none()) {
+            activity.slow_searches.forget_unindexed();
+        }
+        indexes = now;
         tokio::select! {
             () = tokio::time::sleep(SETTINGS_POLL_INTERVAL) => {}
             _ = stop.wait_for(|stop| *stop) => return,
@@ -57,10 +62,16 @@ impl Activity {
             || (!matches!(operation, Bind | Compare | Search) && self.change_log.load(Ordering::Relaxed))
     }
 
-    /// Turns the access log on or off.
-    pub fn set_access_log(&self, on: bool) {
-        if self.access_log.swap(on, Ordering::Relaxed) != on {
-            tracing::info!("the access log is {}", if on { "on" } else { "off" });
+    /// Turns the access log on for `all` requests, for `changes` only, or off.
+    fn set_access_log(&self, all: bool, changes: bool) {
+        let before = (self.access_log.swap(all, Ordering::Relaxed), self.change_log.swap(changes, Ordering::Relaxed));
+        if before != (all, changes) {
+            let state = match (all, changes) {
+                (true, _) => "on",
+                (false, true) => "limited to changes",
+                (false, false) => "off",
+            };
+            tracing::info!("the access log is {state}");
         }
     }
 

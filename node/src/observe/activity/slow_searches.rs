@@ -13,7 +13,7 @@ const SHAPES_MAX: usize = 64;
 /// Longer filters are truncated.
 const SHAPE_BYTES_MAX: usize = 256;
 const SLOW_THRESHOLD: Duration = Duration::from_millis(500);
-/// How long a shape is reported as unindexed, so that the warning clears after an index is added.
+/// How long a shape is reported as unindexed, so that the warning clears once the searches stop.
 const UNINDEXED_TTL: Duration = Duration::from_secs(86_400);
 /// A shape is logged when it is first seen, and then at most once per interval.
 const LOG_INTERVAL: Duration = Duration::from_secs(600);
@@ -93,6 +93,11 @@ impl SlowSearches {
             shape.last_logged = now;
         }
         should_log
+    }
+
+    /// Forgets the shapes that have lacked an index.
+    pub fn forget_unindexed(&self) {
+        self.0.lock().retain(|shape| shape.unindexed == 0);
     }
 
     /// Returns the shapes in descending order of total time.

@@ -39,6 +39,11 @@ pub(super) fn of_password_policy(view: &ReadView) -> Result<HealthFinding, Direc
     Ok(ok(CHECK, "", if name == "none" { hint.to_owned() } else { format!("{name} is in force") }))
 }
 
+/// The unsupported schemes that a finding may name. Any other text in braces may be the start of a
+/// password, and viewers read the findings too.
+const FOREIGN_SCHEMES: [&str; 12] =
+    ["SASL", "KERBEROS", "K5KEY", "RADIUS", "UNIX", "CRYPT", "MD4", "NT", "NTHASH", "LANMAN", "APR1", "TOTP1"];
+
 /// Scans the stored passwords for weak hashes, which are easy to crack if leaked, and for values
 /// that no password can match.
 pub(super) fn of_passwords(view: &ReadView, passes_through: bool) -> Result<HealthFinding, DirectoryError> {
@@ -59,8 +64,12 @@ pub(super) fn of_passwords(view: &ReadView, passes_through: bool) -> Result<Heal
                     true => *weak.entry(scheme()).or_insert(0_u64) += 1,
                     false => fast += 1,
                 }
-            } else if password::defect(value).is_some() && !(passes_through && password::remote_name(value).is_some()) {
-                *unusable.entry(scheme()).or_insert(0_u64) += 1;
+            } else if let Some(defect) = password::defect(value)
+                && !(passes_through && password::remote_name(value).is_some())
+            {
+                let is_scheme = defect != password::Verdict::UnknownScheme || FOREIGN_SCHEMES.contains(&&*scheme());
+                let name = if is_scheme { scheme() } else { "of an unknown scheme".to_owned() };
+                *unusable.entry(name).or_insert(0_u64) += 1;
             }
         }
         complete = !entries.is_multiple_of(1_000) || Instant::now() < deadline;
