@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
+use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX};
@@ -317,4 +318,44 @@ fn a_replacing_load_checks_unique_values_against_the_entries_that_it_leaves_alon
     succeeds(&replace(&(frees.clone() + &takes), &["--dry-run"]), "2 entries checked");
     succeeds(&replace(&frees, &[]), "1 replaced");
     succeeds(&replace(&takes, &[]), "1 entry added");
+}
+
+/// Mirrors a file that keeps the locked account `uid=kept`, and drops or renames 1,000 others.
+/// Runs `disturb` once the first of those has gone, and `check` with what the mirror printed. The
+/// mirror must then still be able to converge.
+fn disturbed(renames: bool, disturb: impl Fn(&mut Client, &dyn Fn(&str) -> String), check: impl Fn(&Output)) {
+    let below = |uid: &str| format!("uid={uid},{}", dn("top"));
+    let kept = account("top", SUFFIX, 1, 1) + &account("kept", &dn("top"), 2, 2);
+    let others =
+        |prefix: &str| -> String { (1000..2000).map(|n| account(&format!("{prefix}{n}"), &dn("top"), n, n)).collect() };
+    let cluster = loaded(single(), &[TOP, &kept, &others("old")].concat());
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["account", "lock", &below("kept")]);
+    let (mut client, wanted) =
+        (Client::admin(node.ldap).unwrap(), kept + &if renames { others("renamed") } else { String::new() });
+    let run = || mirror(node, &wanted, &["--max-deletions", "1000"]);
+    std::thread::scope(|scope| {
+        let running = scope.spawn(run);
+        while found(node, "(|(uid=old1000)(uid=old1999))") == Some(2) && !running.is_finished() {}
+        disturb(&mut client, &below);
+        check(&running.join().unwrap());
+    });
+    succeeds(&run(), "");
+    assert_eq!(found(node, "(uid=*)"), Some(if renames { 1002 } else { 2 }));
+    assert_eq!(found(node, "(&(uid=kept)(nsAccountLock=TRUE))"), Some(1));
+}
+
+#[test]
+fn a_mirror_does_not_mistake_entries_that_a_client_renames_meanwhile() {
+    // On a busy machine, the mirror may end before the client acts.
+    let stops =
+        |output: &Output| assert!(output.status.success() || text(output).contains("another client has renamed"));
+    for (renames, new_rdn) in [(false, "uid=old1500"), (false, "uid=other"), (true, "uid=other")] {
+        let disturb = |client: &mut Client, below: &dyn Fn(&str) -> String| {
+            client.delete(&below("old1500")).unwrap();
+            client.modify_dn(&below("kept"), new_rdn, true, None).unwrap().ok();
+        };
+        disturbed(renames, disturb, stops);
+    }
+    disturbed(true, |client, below| drop(client.delete(&below("old1900")).unwrap()), |output| succeeds(output, ""));
 }

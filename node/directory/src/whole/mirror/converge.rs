@@ -5,19 +5,23 @@
 //!
 //! A rename can be refused, for example if its new value is unique and still taken. The later
 //! steps go by name alone, so they still write such an entry in the right place, with its UUID.
+//!
+//! Clients keep writing meanwhile. If one renames an entry, a name of the plan can come to mean
+//! another entry. Each step therefore checks the id behind its name, and gives up if that differs.
 
 use super::rename::Renamer;
 use super::replay::{Item, Replay, sorter};
 use super::survey::{Mirror, each_below};
 use super::target::{MirrorError, Refusal, Target, attempt};
-use super::wanted::{Wanted, find_dn, other_spelling, stand_in};
+use super::wanted::{Wanted, exists, find_dn, other_spelling, stand_in};
+use crate::access::Identity;
 use crate::change::validate::has_value;
 use crate::command::{
     Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ExistingMode, Modify, ModifyDn, Operation,
 };
 use crate::error::OpErrorKind;
 use crate::tree::{dit, stored};
-use crate::whole::bulk::{Ordinals, SortSpace};
+use crate::whole::bulk::{Ordinals, SortSpace, damaged};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::schema::AttrId;
 use prost::Message;
@@ -28,26 +32,32 @@ impl Mirror {
     /// # Errors
     /// Fails on an I/O error, if a change is refused, or if `target` fails. Earlier changes stay.
     pub fn converge(self, block_bytes: usize, target: &dyn Target) -> Result<(), MirrorError> {
-        let Mirror { space, mut input, mut tops, mut covered, staying, keeping_uid, pairs, tally } = self;
+        let Mirror { space, mut input, mut tops, mut covered, staying, keeping_uid, pairs, namesakes, tally } = self;
         if tally.deleted > 0 {
-            delete(&mut tops, &space, |id| covered.contains(id) && !staying.contains(id), tally.renamed > 0, target)?;
+            let goes = |id, _: &str| Ok(covered.contains(id) && !staying.contains(id));
+            delete(&mut tops, &space, goes, tally.renamed > 0, target)?;
         }
         if tally.renamed > 0 {
-            Renamer { covered: &mut covered, keeping_uid, target }.run(&mut input, pairs.finish()?)?;
-            let mut named = Ordinals::default();
-            input.retain(|_, item| {
-                if let Some(id) = find_dn(&target.view()?, &item.add.dn)? {
-                    named.insert(id);
-                }
-                Ok(true)
+            let is_complete =
+                Renamer { covered: &mut covered, keeping_uid, target }.run(&mut input, pairs.finish()?)?;
+            let (mut named, mut placed) = (Ordinals::default(), Replay::new(&space, ".placed")?);
+            input.retain(|key, item| {
+                let id = find_dn(&target.view()?, &item.add.dn)?;
+                id.into_iter().for_each(|id| named.insert(id));
+                placed.push(key, &Item { id, ..item }).map(|()| false)
             })?;
-            delete(&mut tops, &space, |id| covered.contains(id) && !named.contains(id), false, target)?;
+            input = placed;
+            let goes = |id, dn: &str| match covered.contains(id) && !named.contains(id) {
+                true if is_complete && staying.contains(id) => Err(MirrorError::Disturbed(dn.to_owned())),
+                goes => Ok(goes),
+            };
+            delete(&mut tops, &space, goes, false, target)?;
         }
         if tally.added + tally.replaced + tally.renamed + tally.deleted == 0 {
             return Ok(());
         }
         let mut block = Block { target, entries: Vec::new(), bytes: 0, bytes_max: block_bytes };
-        put_uncontested(&mut input, &mut block)?;
+        put_uncontested(&mut input, |id| covered.contains(id) && !namesakes.contains(id), &mut block)?;
         put_contested(&mut input, &covered, &mut block)
     }
 }
@@ -57,44 +67,64 @@ impl Mirror {
 fn delete(
     tops: &mut Replay,
     space: &SortSpace,
-    goes: impl Fn(u64) -> bool,
+    goes: impl Fn(u64, &str) -> Result<bool, MirrorError>,
     spare_parents: bool,
     target: &dyn Target,
 ) -> Result<(), MirrorError> {
     let (mut reversed, mut rank) = (sorter(space, ".deletions"), u64::MAX);
     each_below(tops, target, |_, id, dn| {
-        if goes(id) {
+        if goes(id, dn)? {
             rank -= 1;
-            reversed.push(&rank.to_be_bytes(), dn.as_bytes())?;
+            reversed.push(&rank.to_be_bytes(), &[&id.to_be_bytes(), dn.as_bytes()].concat())?;
         }
         Ok(())
     })?;
     let mut reversed = reversed.finish()?;
-    while let Some((_, dn)) = reversed.next()? {
-        let dn = String::from_utf8_lossy(dn).into_owned();
-        if let Err(Refusal { error, .. }) =
-            target.write(Operation::Delete(Delete { dn: dn.clone(), subtree: false }))?
-        {
-            match error.kind {
-                OpErrorKind::NoSuchObject => {}
-                OpErrorKind::NotAllowedOnNonLeaf if spare_parents => {}
-                _ => return Err(MirrorError::Refused { dn, error }),
-            }
-        }
+    while let Some((_, record)) = reversed.next()? {
+        let (id, dn) = record.split_first_chunk().ok_or_else(damaged)?;
+        delete_one(u64::from_be_bytes(*id), String::from_utf8_lossy(dn).into_owned(), spare_parents, target)?;
     }
     Ok(())
 }
 
-/// Writes the entries that differ. Leaves those in `input` that wait for a unique value.
-fn put_uncontested(input: &mut Replay, block: &mut Block<'_>) -> Result<(), MirrorError> {
+/// Deletes the entry `id`, which must still have the name `dn`.
+fn delete_one(id: u64, dn: String, spare_parents: bool, target: &dyn Target) -> Result<(), MirrorError> {
+    let view = target.view()?;
+    if find_dn(&view, &dn)? == Some(id) {
+        let assertion = view.identifying_assertion(&dn, &Identity::Admin);
+        drop(view);
+        let delete = Operation::Delete(Delete { dn: dn.clone(), subtree: false });
+        let Err(Refusal { error, .. }) = target.write_if(delete, assertion.as_ref())? else { return Ok(()) };
+        match error.kind {
+            OpErrorKind::NoSuchObject | OpErrorKind::AssertionFailed => {}
+            OpErrorKind::NotAllowedOnNonLeaf if spare_parents => return Ok(()),
+            _ => return Err(MirrorError::Refused { dn, error }),
+        }
+    }
+    if exists(&target.view()?, id)? { Err(MirrorError::Disturbed(dn)) } else { Ok(()) }
+}
+
+/// Writes the entries that differ. Leaves those in `input` that wait for a unique value. An
+/// entry that `is_bound` belongs only to the record that has its id.
+fn put_uncontested(
+    input: &mut Replay,
+    is_bound: impl Fn(u64) -> bool,
+    block: &mut Block<'_>,
+) -> Result<(), MirrorError> {
     let mut missing_parent: Option<Vec<u8>> = None;
-    input.retain(|key, Item { add, .. }| {
+    input.retain(|key, Item { add, id: planned, .. }| {
         block.target.advance();
         if missing_parent.as_ref().is_some_and(|parent| key.starts_with(parent)) {
             return Ok(true);
         }
         let view = block.target.view()?;
         let wanted = Wanted::new(&view, &add)?;
+        // An entry that a client has added or deleted is only one more difference.
+        if wanted.occupant != planned
+            && (wanted.occupant.is_some_and(&is_bound) || planned.map_or(Ok(false), |id| exists(&view, id))?)
+        {
+            return Err(MirrorError::Disturbed(add.dn));
+        }
         if let Some(id) = wanted.occupant {
             let old = stored::load_whole(view.store(), id)?;
             // Replacing an entry keeps the spelling of its name.

@@ -6,7 +6,7 @@
 
 use super::replay::{Item, Replay};
 use super::target::{MirrorError, Target, attempt};
-use super::wanted::{find_dn, holders, other_spelling, stand_in, uid_in};
+use super::wanted::{exists, find_dn, holders, other_spelling, stand_in, uid_in};
 use crate::command::{Add, AddBlock, ExistingMode, ModifyDn, Operation};
 use crate::tree::name::Name;
 use crate::tree::{dit, stored, tables};
@@ -23,9 +23,10 @@ pub(super) struct Renamer<'a> {
 
 impl Renamer<'_> {
     /// Renames entries in the order of their new names, and adds the new parents that they need.
-    /// Also moves back those that the rename of a parent has carried off.
-    pub(super) fn run(&mut self, input: &mut Replay, mut pairs: Sorted) -> Result<(), MirrorError> {
-        let mut has_next = pairs.advance()?;
+    /// Also moves back those that the rename of a parent has carried off. Returns whether all have
+    /// got their names for good.
+    pub(super) fn run(&mut self, input: &mut Replay, mut pairs: Sorted) -> Result<bool, MirrorError> {
+        let (mut has_next, mut is_complete) = (pairs.advance()?, true);
         // The records above this one that may be missing, and whether each is new.
         let mut ancestors: Vec<(Vec<u8>, Add, bool)> = Vec::new();
         input.retain(|key, Item { add, mut id, .. }| {
@@ -34,15 +35,25 @@ impl Renamer<'_> {
                 id = Some(tables::parse_u64(pairs.record().1).ok_or_else(damaged)?);
                 has_next = pairs.advance()?;
             }
+            // If a client has deleted the entry meanwhile, its record is a new one.
+            if let Some(own) = id
+                && !exists(&self.target.view()?, own)?
+            {
+                id = None;
+            }
             if let Some(id) = id {
-                ancestors.drain(..).try_for_each(|(_, parent, is_new)| self.add_parent(parent, is_new))?;
+                for (_, parent, is_new) in ancestors.drain(..) {
+                    is_complete &= self.add_parent(parent, is_new)?;
+                }
                 if self.place(id, &add.dn)? {
                     return Ok(true);
                 }
+                is_complete = false;
             }
             ancestors.push((key.to_vec(), add, id.is_none()));
             Ok(true)
-        })
+        })?;
+        Ok(is_complete)
     }
 
     /// Returns whether the entry `id` now has the name `dn`.
@@ -85,12 +96,14 @@ impl Renamer<'_> {
         rename(false)
     }
 
-    fn add_parent(&mut self, parent: Add, is_new: bool) -> Result<(), MirrorError> {
+    /// Returns false if another entry keeps the name. That one may yet move with its children.
+    fn add_parent(&mut self, parent: Add, is_new: bool) -> Result<bool, MirrorError> {
         let dn = parent.dn.clone();
         if is_new {
             self.make_room(&dn, None)?;
         }
-        if find_dn(&self.target.view()?, &dn)?.is_none() {
+        let is_free = find_dn(&self.target.view()?, &dn)?.is_none();
+        if is_free {
             let block = AddBlock { entries: vec![parent], mode: ExistingMode::Skip as i32 };
             attempt(Operation::AddBlock(block), self.target)?;
             // A later rename can carry it off to a place where it must be deleted.
@@ -99,7 +112,7 @@ impl Renamer<'_> {
                 self.keeping_uid.insert(id);
             }
         }
-        Ok(())
+        Ok(is_free)
     }
 
     /// Frees the name `dn` for the entry `comer`, and its `uid` if the holder will give that up.
@@ -116,6 +129,9 @@ impl Renamer<'_> {
     /// The top of a covered subtree stays, because no later step or run would find it again.
     fn step_aside(&self, id: u64) -> Result<(), MirrorError> {
         let view = self.target.view()?;
+        if !exists(&view, id)? {
+            return Ok(());
+        }
         let loaded = stored::load(view.store(), id)?;
         let name = Name::parse(&loaded.rdn, view.schema())?.dn;
         let Some(rdn) = name.rdn().filter(|_| self.covered.contains(loaded.parent)) else { return Ok(()) };

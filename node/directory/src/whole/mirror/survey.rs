@@ -38,6 +38,8 @@ pub struct Mirror {
     pub(super) keeping_uid: Ordinals,
     /// The other pairs: normalised DN in the input -> id of the stored entry.
     pub(super) pairs: Sorter,
+    /// The entries among those that are paired by name alone.
+    pub(super) namesakes: Ordinals,
     pub(super) tally: Tally,
 }
 
@@ -62,6 +64,7 @@ impl Mirror {
             staying: Ordinals::default(),
             keeping_uid: Ordinals::default(),
             pairs: sorter(space, ".pairs"),
+            namesakes: Ordinals::default(),
             tally: Tally::default(),
         };
         let (mut unpaired, mut rivals) = (sorter(space, ".unpaired"), Replay::new(space, ".rivals")?);
@@ -227,6 +230,7 @@ impl Mirror {
                         target.doubt(Doubt::OtherUuid, item.line);
                     }
                     self.pairs.push(&wanted.name.norm.key(), &id.to_be_bytes())?;
+                    self.namesakes.insert(id);
                     self.compare(&view, (wanted, &item.add.dn), (id, &stored::load_whole(view.store(), id)?), target)?;
                     Ok(false)
                 }

@@ -4,6 +4,7 @@ use crate::command::Operation;
 use crate::error::{DirectoryError, OpError};
 use crate::state::view::ReadView;
 use crate::whole::bulk::Problem;
+use bindery_model::filter::Filter;
 use bindery_store::StoreError;
 
 /// The directory that is made equal to the input, and the user who watches.
@@ -12,8 +13,13 @@ pub trait Target {
     fn view(&self) -> Result<ReadView, MirrorError>;
     /// Returns how many entries the next block may have, at most `ENTRIES_MAX`.
     fn block_entries(&self) -> usize;
-    /// Applies an operation as the administrator, and waits until references have followed it.
-    fn write(&self, operation: Operation) -> Result<Result<(), Refusal>, MirrorError>;
+    /// Applies an operation as the administrator, if its entry matches the `assertion`. Waits
+    /// until references have followed it.
+    fn write_if(&self, operation: Operation, assertion: Option<&Filter>) -> Result<Result<(), Refusal>, MirrorError>;
+    /// Works like [`Target::write_if`] without an assertion.
+    fn write(&self, operation: Operation) -> Result<Result<(), Refusal>, MirrorError> {
+        self.write_if(operation, None)
+    }
     /// Reports an entry that cannot be loaded.
     fn reject(&self, problem: Problem) -> Result<(), MirrorError>;
     /// Reports a difference that the survey has found.
@@ -76,6 +82,9 @@ pub enum MirrorError {
     Invalid(#[from] OpError),
     #[error("{dn}: {}", .error.diagnostic)]
     Refused { dn: String, error: OpError },
+    /// The plan no longer fits, and going on by name would hit the wrong entries.
+    #[error("{0}: another client has renamed this entry or one above it during the mirror")]
+    Disturbed(String),
     /// The [`Target`] gave up.
     #[error("{0}")]
     Stopped(String),

@@ -10,6 +10,7 @@ use crate::index::record::{Kind, record_key};
 use crate::index::{IndexTypes, posting};
 use crate::password_policy::DISABLED;
 use crate::state::view::ReadView;
+use crate::tree::dit;
 use crate::tree::name::Name;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::tables::ROOT_ID;
@@ -95,6 +96,11 @@ impl Wanted {
 
 pub(super) fn find_dn(view: &ReadView, dn: &str) -> Result<Option<u64>, MirrorError> {
     Ok(view.id_of(&Name::parse(dn, view.schema())?.norm)?)
+}
+
+/// Returns whether the entry `id` has not been deleted.
+pub(super) fn exists(view: &ReadView, id: u64) -> Result<bool, DirectoryError> {
+    Ok(dit::parent_record(view.store(), id)?.is_some())
 }
 
 /// Returns the number that stands in for a name or a value of the entry `id`.

@@ -8,6 +8,7 @@ use bindery_directory::bulk::{Problem, SortSpace};
 use bindery_directory::command::{Command, Operation, Reply};
 use bindery_directory::mirror::{Difference, Doubt, Mirror, MirrorError, Refusal, Tally, Target};
 use bindery_directory::{Identity, OpErrorKind, Placed, ReadLevel, ReadView, yield_cpu};
+use bindery_model::filter::Filter;
 use bindery_proto::admin::{LoadPhase, LoadReply, load_reply};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -103,10 +104,13 @@ impl Target for Node<'_> {
         self.length.get().entries()
     }
 
-    fn write(&self, operation: Operation) -> Result<Result<(), Refusal>, MirrorError> {
+    fn write_if(&self, operation: Operation, assertion: Option<&Filter>) -> Result<Result<(), Refusal>, MirrorError> {
         let entries = if let Operation::AddBlock(block) = &operation { Some(block.entries.len()) } else { None };
         let writes = &self.job.shared.parts.writes;
-        let command = Command { client: self.job.client.clone(), ..Command::new(&Identity::Admin, operation) };
+        let command = Command {
+            client: self.job.client.clone(),
+            ..Command::new(&Identity::Admin, operation).asserting(assertion)
+        };
         writes.require_free_space(&command)?;
         let unnumbered = command.to_unnumbered()?;
         drop(command);
