@@ -224,7 +224,12 @@ const DIRECTIVES: Known = &[
     (Open, "a search without a base starts at the root DSE: configure the base in the clients", &["defaultsearchbase"]),
     (Open, "there is no default referral; only referral entries send clients to other servers", &["referral"]),
     (Open, "custom root DSE attributes are not supported", &["rootdse"]),
-    (Open, "password.last_success sets the least time between two recorded logins", &["lastbindprecision"]),
+    (
+        Open,
+        "accounts that pwdMaxIdle has locked can log in until you run \"bindery config set password.last_success 3600\". \
+         That also locks old accounts without pwdLastSuccess, in all naming contexts and even without pwdLockout",
+        &["lastbind", "lastbindprecision"],
+    ),
     (Open, "plug-ins cannot be loaded", &["plugin", "pluginlog", "pluginlogfile"]),
     (
         Open,

@@ -413,14 +413,14 @@ fn a_database_keeps_its_default_limit_beside_one_without_a_limit() {
 }
 
 #[test]
-fn logins_are_recorded_and_hashed_as_in_slapd() {
+fn the_first_scheme_wins_and_idle_accounts_need_a_decision() {
     let plan = read(
         "dn: olcDatabase={-1}frontend,cn=config\nolcPasswordHash: {SSHA}\nolcPasswordHash: {MD5}\n\n\
          dn: olcDatabase={1}mdb,cn=config\nolcSuffix: o=a\nolcLastBind: TRUE\n",
     );
-    for line in ["set password.scheme {SSHA}\n", "set password.last_success 3600\n"] {
-        assert!(plan.settings.contains(line), "{}", plan.settings);
-    }
+    assert!(plan.settings.contains("set password.scheme {SSHA}\n"), "{}", plan.settings);
+    // Recording logins would lock accounts that slapd admits.
+    assert!(!plan.settings.contains("last_success") && said(&plan, "olcLastBind")[0].1.contains("pwdMaxIdle"));
     assert_eq!(said(&plan, "olcPasswordHash")[1], (Outcome::Open, "new passwords are stored as {SSHA} only".into()));
 }
 

@@ -18,8 +18,6 @@ use crate::admin::rule_needs::RuleNeeds;
 use crate::admin::{rule_quirks, undefined};
 
 const MERGED: &str = "merged into the naming context that contains it";
-/// Each recorded login is a replicated write.
-const LOGIN_PRECISION_S: u32 = 3600;
 
 /// The result of the translation.
 #[derive(Debug, Default)]
@@ -178,11 +176,6 @@ impl<'a> Translation<'a> {
                     self.take("authz.policy", &policy, "who may act as another user")
                 }
                 "passwordhash" if !known::is_pass_through(directive) => self.password_scheme(directives),
-                "lastbind" if directive.is_off() => (Needless, "also off in Bindery".to_owned()),
-                "lastbind" => {
-                    let meaning = "pwdLastSuccess records logins in all naming contexts, at most once an hour";
-                    self.take("password.last_success", &LOGIN_PRECISION_S.to_string(), meaning)
-                }
                 "tlsverifyclient" if !directive.is_off() => {
                     // slapd counts a client with any valid certificate among the users.
                     self.set("sasl.unmapped", "users").expect("a valid choice");
