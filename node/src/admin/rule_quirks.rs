@@ -28,8 +28,8 @@ pub fn difference(rule: &Rule, schema: &Schema) -> Option<&'static str> {
         ),
         (
             patterns().any(|dn| folded_pattern(&dn.text) != dn.text),
-            "its pattern cannot match, because it sees DNs with folded letters: write ss for ß, and each accented \
-             letter as one character",
+            "a part of its pattern cannot match, because it sees DNs with folded letters: write ss for ß, and each \
+             accented letter as one character",
         ),
         (
             patterns().any(|dn| has_other_escapes(&dn.text)),

@@ -184,6 +184,7 @@ fn u133_rules_that_expose_hashes_are_refused_or_reported() {
     let first = |style| set_rules(node, &format!("access to dn.{style}={SUFFIX} by * read\n{HIDE_PASSWORDS}"));
     fails(&first("subtree"), "put this rule first");
     succeeds(&first("one"), "");
+    succeeds(&set_rules(node, &format!("access to filter=(!(objectClass=person)) by * read\n{HIDE_PASSWORDS}")), "");
     load(node, &people(2));
     fails(&set_rules(node, &format!("access to filter=(uid=u1) by * read\n{HIDE_PASSWORDS}")), &dn("u1"));
 

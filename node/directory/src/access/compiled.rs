@@ -141,10 +141,12 @@ impl AccessRules {
         self.rules.iter().any(|rule| rule.covered.mentioned().any(|id| id == attribute))
     }
 
-    /// Returns whether a rule names the attribute only for some entries.
-    pub(crate) fn mentions_locally(&self, attribute: AttrId) -> bool {
-        let local = self.rules.iter().filter(|rule| rule.name.is_some() || rule.filter.is_some());
+    /// Returns whether the rules name the attribute, and may mean only the entries that have it:
+    /// one names it for some DNs, or any has a filter.
+    pub(crate) fn mentions_selectively(&self, attribute: AttrId) -> bool {
+        let local = self.rules.iter().filter(|rule| rule.name.is_some());
         local.flat_map(|rule| rule.covered.mentioned()).any(|id| id == attribute)
+            || self.mentions(attribute) && self.rules.iter().any(|rule| rule.filter.is_some())
     }
 
     /// Returns whether the rules test `memberOf`, or name a dynamic group.

@@ -136,7 +136,7 @@ impl ReadView {
         let Some(&password) = secrets.first().filter(|_| asker.may_anywhere(Rights::READ)) else { return Ok(None) };
         // Test a hypothetical entry first, since the real ones may be loaded later. Rules that
         // protect passwords only in some places can be judged only on real entries.
-        if rules.plain().is_some() || !rules.mentions_locally(password.id) {
+        if rules.plain().is_some() || !rules.mentions_selectively(password.id) {
             let empty: Entry = Entry { attributes: Vec::new() };
             let is_shown = |dn: String| -> Result<bool, DirectoryError> {
                 Ok(shows(&*asker.on(&Subject { id: None, dn: &|| Ok(dn.clone()), values: &empty })?, password))
