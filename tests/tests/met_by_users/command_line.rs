@@ -116,8 +116,10 @@ fn u119_one_cheap_search_without_an_index_is_no_warning() {
         has(&indexes.to_string(), "(description=?)");
         assert_eq!(indexes["level"], level);
     }
+    client.search(&search(SUFFIX, "(title=x)")).unwrap().ok();
     node.admin_ok(&["index", "add", "description", "eq"]);
     eventually(node, |node| node.finding("indexes")["level"] == "ok");
+    has(&node.finding("indexes").to_string(), "(title=?)");
 }
 
 #[test]

@@ -36,14 +36,18 @@ pub struct Activity {
 const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Keeps the access log in step with the replicated settings until `stop` is set. Also forgets the
-/// unindexed searches when an index is finished. Those that it does not help soon show up again.
+/// unindexed searches that a new index may help. If it does not, they soon show up again.
 pub async fn follow_settings(activity: Arc<Activity>, directory: Directory, mut stop: watch::Receiver<bool>) {
     let mut indexes = directory.view().indexes().clone();
     loop {
         let (settings, now) = directory.inspect(|view| (*view.settings().in_force(), view.indexes().clone()));
         activity.set_access_log(settings.access_log, settings.change_log);
-        if now.iter().any(|index| !index.ready.is_empty() && indexes.ready(index.attribute, index.ready).is_none()) {
-            activity.slow_searches.forget_unindexed();
+        for index in now.iter().filter(|own| !own.ready.is_empty() && indexes.ready(own.attribute, own.ready).is_none())
+        {
+            let view = directory.view();
+            activity
+                .slow_searches
+                .forget_unindexed(|name| view.schema().attribute_id(name.as_bytes()) == Some(index.attribute));
         }
         indexes = now;
         tokio::select! {

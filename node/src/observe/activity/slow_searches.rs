@@ -95,9 +95,10 @@ impl SlowSearches {
         should_log
     }
 
-    /// Forgets the shapes that have lacked an index.
-    pub fn forget_unindexed(&self) {
-        self.0.lock().retain(|shape| shape.unindexed == 0);
+    /// Forgets the unindexed shapes that test an attribute whose name `is_indexed` now.
+    pub fn forget_unindexed(&self, is_indexed: impl Fn(&str) -> bool) {
+        let is_helped = |filter: &str| filter.split(['(', '=', '<', '>', '~', ':', ';']).any(&is_indexed);
+        self.0.lock().retain(|shape| shape.unindexed == 0 || !is_helped(&shape.filter));
     }
 
     /// Returns the shapes in descending order of total time.
