@@ -57,6 +57,7 @@ pub fn all_or_nothing(site: &mut Site<'_>) {
     let refused = transaction(&mut site.admin, true, |client| updates(client).and(client.delete(&bob).map(drop)));
     assert!(decode_transaction_end_response(&refused.unwrap().is(32).value.unwrap()).unwrap().is_some());
     transaction(&mut site.login("ann"), true, updates).unwrap().is(50);
+    transaction(&mut site.login("ann"), true, |client| client.modify(&bob, &[]).map(drop)).unwrap().ok();
     assert_eq!(site.admin.search(&all).unwrap().ok().entries, before);
 
     transaction(&mut site.admin, true, updates).unwrap().ok();

@@ -160,6 +160,7 @@ fn a_modify_without_changes_leaves_a_trace_only_if_the_client_may_write() {
     }
     client.with(&[reading(control::PRE_READ, &["cn"])], |client| client.modify(&dn("u1"), &[])).is(50);
     client.modify(&dn("absent"), &[]).unwrap().is(32);
+    client.modify("", &[]).unwrap().is(53);
     assert_ne!(stamp("u0"), before[0]);
     assert_eq!(stamp("u1"), before[1]);
 }

@@ -80,12 +80,9 @@ impl ReadView {
         self.known(name, &self.asker(identity)).map(drop)
     }
 
-    /// Returns whether `identity` may write any attribute of the entry `name`.
-    ///
-    /// # Errors
-    /// Fails like [`ReadView::require_known`].
-    pub fn may_modify(&self, name: &str, identity: &Identity) -> Result<bool, OpError> {
-        Ok(self.known(name, &self.asker(identity))?.1.may_write_any())
+    /// Returns whether `identity` knows of the entry `name`, but may write none of its attributes.
+    pub fn is_read_only(&self, name: &str, identity: &Identity) -> bool {
+        self.known(name, &self.asker(identity)).is_ok_and(|(_, rights)| !rights.may_write_any())
     }
 
     /// Returns the refusal for a missing or hidden entry. Its `matchedDN` is the first entry, from

@@ -6,7 +6,7 @@ use bindery_directory::{Identity, PROTOCOL_LEVEL};
 use bindery_wire::request::{ChangeOperation, ModifyRequest};
 
 use super::request::{check_values, description_text, dn_text, require_here};
-use super::{admin_entry, password, write};
+use super::{admin_entry, password};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -62,10 +62,10 @@ pub async fn modify(
     let mut command = modify::prepare_with(view, &connection.identity, request, controls.leniency())?;
     // Apply checks the right for each change, so without any it would let every reader become the
     // last modifier and fill the history. Programs expect success, which takes no command.
-    if let Some(dn) = touched
-        && !view.may_modify(&dn, &connection.identity)?
-    {
-        return Err(match write::is_plain(&command, controls) && controls.rare().assertion.is_none() {
+    if touched.is_some_and(|dn| view.is_read_only(&dn, &connection.identity)) {
+        let rare = controls.rare();
+        let is_plain = rare.write == WriteControls { permissive: rare.write.permissive, ..WriteControls::default() };
+        return Err(match is_plain && rare.assertion.is_none() {
             true => Answer::success(),
             false => Answer::insufficient_access("no access to change this entry"),
         });
