@@ -192,6 +192,12 @@ impl RequestControls {
         self.rare.as_deref().unwrap_or_else(|| &NONE)
     }
 
+    /// Returns whether a write wants a copy of the entry, relaxed rules or only a trial.
+    pub fn has_special_write(&self) -> bool {
+        let write = &self.rare().write;
+        *write != WriteControls { permissive: write.permissive, ..WriteControls::default() }
+    }
+
     pub fn leniency(&self) -> Leniency {
         let WriteControls { permissive, relaxed, .. } = self.rare().write;
         Leniency { permissive, relaxed }

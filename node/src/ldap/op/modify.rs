@@ -63,11 +63,9 @@ pub async fn modify(
     // Apply checks the right for each change, so without any it would let every reader become the
     // last modifier and fill the history. Programs expect success, which takes no command.
     if touched.is_some_and(|dn| view.is_read_only(&dn, &connection.identity)) {
-        let rare = controls.rare();
-        let is_plain = rare.write == WriteControls { permissive: rare.write.permissive, ..WriteControls::default() };
-        return Err(match is_plain && rare.assertion.is_none() {
-            true => Answer::success(),
-            false => Answer::insufficient_access("no access to change this entry"),
+        return Err(match controls.has_special_write() || controls.rare().assertion.is_some() {
+            true => Answer::insufficient_access("no access to change this entry"),
+            false => Answer::success(),
         });
     }
     if is_repeated {

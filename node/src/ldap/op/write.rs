@@ -35,7 +35,7 @@ pub fn complete(connection: &mut Connection, command: Command, controls: &Reques
 /// Returns whether [`submit`] would propose a single command, and answer with a bare result.
 pub fn is_plain(command: &Command, controls: &RequestControls) -> bool {
     let rare = controls.rare();
-    rare.write == WriteControls { permissive: rare.write.permissive, ..WriteControls::default() }
+    !controls.has_special_write()
         && rare.transaction.is_none()
         && !rare.tree_delete
         && policy_notice::subject(command).is_none()
