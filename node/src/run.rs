@@ -131,7 +131,6 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     let raft = Options { errands: Some(errands), ..sealed_raft_options(&config)? };
     clean_up(&config)?;
     let certificates = Certificates::open(&config)?;
-    let pass_through = config.pass_through.clone().map(ldap::PassThrough::open).transpose()?;
     let network = NodeNetwork::new(Protection::choose(&config, certificates.cluster.clone()), config.peers.clone());
     tokio::spawn(crate::host::process::report_overruns(config.memory_bytes));
     // Try the ports before forming a cluster, so that a conflict leaves no state behind. Keep them
@@ -196,7 +195,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
         unsent_bytes: config.budget.unsent_bytes(),
         held_bytes: config.budget.held_bytes(),
         long_search_bytes: config.budget.loan_bytes(),
-        pass_through,
+        pass_through: config.pass_through.clone().map(|own| ldap::PassThrough::new(own, certificates.remote.clone())),
         tls: certificates.ldap.clone(),
         insecure: config.ldap_insecure,
         clock: clock.clone(),

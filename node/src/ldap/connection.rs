@@ -209,11 +209,13 @@ impl Connection {
         activity.operations.answered(operation, answer.code(), took);
         if activity.logs(operation) {
             let view = self.server.reads.latest();
+            let is_external = operation == Operation::Bind && self.mechanism == Some(Mechanism::External);
             let line = activity::Line {
                 connection: self.open.number,
                 peer: self.link.peer,
                 who: &self.identity,
                 proxy: self.authenticated(),
+                external: is_external.then(|| self.link.external_name()).flatten().map(|name| name.to_string()),
                 session: &self.session,
                 operation,
                 what: what(view.schema()),

@@ -291,7 +291,7 @@ fn refuse(connection: &mut Connection, message: &RequestMessage<'_>, refusal: Re
         let policy_control: Vec<Control<'_>> =
             policy_control.iter().map(|(oid, value)| Control::new(oid).with_value(value)).collect();
         respond::result_with(&mut connection.output, message.id, tag, answer, &policy_control);
-        connection.answered(Operation::answered_by(tag), answer, None, |_| activity::describe(&message.request));
+        connection.answered(Operation::answered_by(tag), answer, None, |_| activity::describe_refused(message));
     }
     Step::Answered
 }

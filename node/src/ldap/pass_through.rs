@@ -1,8 +1,8 @@
 //! Has another LDAP server verify the passwords that are stored as `{SASL}name`.
 
 use std::io;
+use std::sync::Arc;
 
-use bindery_ctl::tls::TlsError;
 use bindery_model::dn::{Ava, Rdn};
 use bindery_wire::client::{ResponseMessage, write_request};
 use bindery_wire::oid::extended::START_TLS;
@@ -18,7 +18,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use crate::config::pass_through::{PassThroughConfig, Protection, RemoteServer};
 use crate::host::repeats::Repeats;
 use crate::limits;
-use crate::tls::remote::connector;
+use crate::tls::Reloading;
 
 /// The results that blame the name or the password. Others mean that the server cannot tell.
 const REFUSALS: [ResultCode; 4] = [
@@ -30,16 +30,15 @@ const REFUSALS: [ResultCode; 4] = [
 
 pub struct PassThrough {
     config: PassThroughConfig,
-    tls: Option<TlsConnector>,
+    tls: Option<Arc<Reloading<TlsConnector>>>,
     places: Semaphore,
     /// The server that has answered last, and is asked first.
     preferred: parking_lot::Mutex<usize>,
 }
 
 impl PassThrough {
-    pub fn open(config: PassThroughConfig) -> Result<PassThrough, TlsError> {
-        let tls = config.ca.as_deref().map(connector).transpose()?;
-        Ok(PassThrough { config, tls, places: Semaphore::new(limits::PASS_THROUGH_BINDS), preferred: 0.into() })
+    pub fn new(config: PassThroughConfig, tls: Option<Arc<Reloading<TlsConnector>>>) -> PassThrough {
+        PassThrough { config, tls, places: Semaphore::new(limits::PASS_THROUGH_BINDS), preferred: 0.into() }
     }
 
     /// Returns whether the password is right, or `None` if no server can tell.
@@ -83,7 +82,7 @@ impl PassThrough {
             }
             Protection::StartTls | Protection::Tls => {}
         }
-        let tls = self.tls.as_ref().expect("the configuration demands a CA for this server");
+        let tls = self.tls.as_ref().expect("the configuration demands a CA for this server").current();
         let name = ServerName::try_from(server.host.clone()).map_err(io::Error::other)?;
         exchange(&mut tls.connect(name, stream).await?, 2, bind).await
     }

@@ -3,17 +3,22 @@
 use std::sync::Arc;
 
 use bindery_ctl::tls::TlsError;
+use tokio_rustls::TlsConnector;
 
 use super::cluster::ClusterTls;
 use super::ldap::LdapTls;
+use super::reload::Reloading;
+use super::remote::connector;
 use super::validity::Validity;
 use crate::config::Config;
 
-/// The TLS state of both front ends. A field is `None` if it is not configured.
+/// The TLS state of the node. A field is `None` if it is not configured.
 #[derive(Clone, Default)]
 pub struct Certificates {
     pub cluster: Option<Arc<ClusterTls>>,
     pub ldap: Option<Arc<LdapTls>>,
+    /// Connects to the servers of `[ldap.pass_through]`.
+    pub remote: Option<Arc<Reloading<TlsConnector>>>,
 }
 
 /// A certificate that the node presents.
@@ -31,7 +36,9 @@ impl Certificates {
     pub fn open(config: &Config) -> Result<Certificates, TlsError> {
         let cluster = config.cluster_tls.clone().map(|files| ClusterTls::open(files, &config.name)).transpose()?;
         let ldap = config.ldap_tls.clone().map(LdapTls::open).transpose()?;
-        Ok(Certificates { cluster: cluster.map(Arc::new), ldap: ldap.map(Arc::new) })
+        let ca = config.pass_through.as_ref().and_then(|own| own.ca.clone());
+        let remote = ca.map(|ca| Reloading::open(vec![ca.clone()], move |_| connector(&ca))).transpose()?;
+        Ok(Certificates { cluster: cluster.map(Arc::new), ldap: ldap.map(Arc::new), remote: remote.map(Arc::new) })
     }
 
     pub fn in_use(&self) -> Vec<InUse> {

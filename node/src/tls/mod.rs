@@ -1,10 +1,10 @@
 //! TLS for the cluster and for LDAP clients.
 //!
-//! `certificates` holds both configurations, `cluster` and `ldap`. `watch` and `reload` read them
-//! again when their files change, which does not affect open connections. `network` dials other
-//! nodes. `revocation` tracks revoked certificates, and `severable` closes their connections.
-//! `local_user` protects a loopback cluster that runs without TLS. `validity` judges a
-//! certificate, and `crl` bars those of LDAP clients. `remote` connects to other LDAP servers.
+//! `certificates` holds the configurations `cluster`, `ldap` and `remote`. `watch` and `reload`
+//! read them again when their files change, which does not affect open connections. `network`
+//! dials other nodes, and `remote` other LDAP servers. `revocation` tracks revoked certificates,
+//! and `severable` closes their connections. `local_user` protects a loopback cluster that runs
+//! without TLS. `validity` judges a certificate, and `crl` bars those of LDAP clients.
 
 mod certificates;
 mod channel;
@@ -14,7 +14,7 @@ mod ldap;
 pub mod local_user;
 mod network;
 mod reload;
-pub mod remote;
+mod remote;
 pub mod revocation;
 pub mod severable;
 mod validity;
@@ -24,4 +24,5 @@ pub use certificates::{Certificates, InUse};
 pub use channel::Channel;
 pub use ldap::LdapTls;
 pub use network::{NodeNetwork, Protection};
+pub use reload::Reloading;
 pub use watch::watch;

@@ -46,14 +46,15 @@ pub async fn watch(certificates: Certificates, mut stop: tokio::sync::watch::Rec
 
 /// Returns whether new certificates are in use. The files may be large, or on a mount that hangs.
 /// So they get a thread for which neither consensus nor a shutdown waits.
-async fn refresh(Certificates { cluster, ldap }: Certificates) -> bool {
-    if cluster.is_none() && ldap.is_none() {
+async fn refresh(Certificates { cluster, ldap, remote }: Certificates) -> bool {
+    if cluster.is_none() && ldap.is_none() && remote.is_none() {
         return false;
     }
     let work = move || {
         let cluster = cluster.is_some_and(|tls| log_refresh("cluster.tls", tls.reload_error(), tls.refresh()));
         let ldap = ldap.is_some_and(|tls| log_refresh("ldap.tls", tls.reload_error(), tls.refresh()));
-        cluster || ldap
+        let remote = remote.is_some_and(|tls| log_refresh("ldap.pass_through", tls.error(), tls.refresh()));
+        cluster || ldap || remote
     };
     match background::start("certificates", work) {
         Ok(changed) => changed.await.unwrap_or(false),

@@ -5,12 +5,15 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::process::{ClusterOptions, Node, SUFFIX};
-use bindery_tests::support::{HASH, TOP, dn, fails, file, loaded, login, people, person, set_policy, single, with_tls};
-use bindery_wire::oid::control;
+use bindery_tests::support::{
+    HASH, TOP, dn, eventually, fails, file, loaded, login, people, person, set_policy, single, text, wait_until,
+    with_tls,
+};
+use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ChangeOperation::Add;
 
 use crate::logins::change_password;
-use crate::support::{PATIENCE, admin, replace, set, set_rules, values};
+use crate::support::{PATIENCE, admin, as_user, full_cluster, replace, set, set_rules, socket_url, values};
 
 fn bind(node: &Node, uid: &str, password: &str) -> u32 {
     Client::connect(node.ldap).unwrap().bind(&dn(uid), password).unwrap().code
@@ -19,13 +22,18 @@ fn bind(node: &Node, uid: &str, password: &str) -> u32 {
 #[test]
 fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password() {
     let mut remote = loaded(ClusterOptions { nodes: 1, ..with_tls() }, &people(1));
-    let (ca, url) = (remote.certificates().join("ca.crt"), format!("ldaps://{}", remote.nodes[0].ldaps));
+    let (ca, url) = (remote.certificates().join("trusted.crt"), format!("ldaps://{}", remote.nodes[0].ldaps));
+    std::fs::copy(remote.certificates().join("viewer/tls.crt"), &ca).unwrap();
     let extra = format!("[ldap.pass_through]\nurls = [{url:?}]\nname = \"uid=%u,{SUFFIX}\"\nca = {ca:?}");
     let both = person("both", &format!("{{SASL}}nobody\nuserPassword: {HASH}"));
     let ldif = [TOP, &person("far", "{SASL}u0@EXAMPLE.COM"), &person("lost", "{SASL}nobody"), &both].concat();
     let cluster = loaded(ClusterOptions { extra, ..single() }, &ldif);
     let node = &cluster.nodes[0];
     set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 3\n");
+    // The node trusts the server as soon as its CA is in the file.
+    assert_eq!(bind(node, "far", "secret"), 52);
+    std::fs::copy(remote.certificates().join("ca.crt"), &ca).unwrap();
+    wait_until("the new CA is in use", || bind(node, "far", "secret") == 0);
     let tries = [("far", "wrong"), ("far", "{SASL}u0@EXAMPLE.COM"), ("lost", "secret"), ("far", "secret")];
     assert_eq!(tries.map(|(uid, password)| bind(node, uid, password)), [49, 49, 49, 0]);
     assert_eq!(values(&mut admin(node), &dn("far"), "userPassword"), ["{SASL}u0@EXAMPLE.COM"]);
@@ -45,6 +53,29 @@ fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password()
     remote.nodes[0].start();
     remote.wait_ready(PATIENCE);
     assert_eq!(bind(node, "far", "secret"), 0);
+}
+
+#[test]
+fn the_log_names_who_was_refused_and_a_proxy_asks_who_it_is_without_a_quorum() {
+    let mut cluster = full_cluster();
+    let (node, others) = cluster.nodes.split_first_mut().unwrap();
+    set(node, "log.access", "on");
+    set(node, "authz.regexp", &format!("authz-regexp cn=peercred {}", dn("u1")));
+    node.admin_ok(&["account", "lock", &dn("u1")]);
+    let who = |client: &mut Client, uid| {
+        client.with(&[as_user(&format!("dn:{}", dn(uid)))], |client| client.extended(extended::WHO_AM_I, None))
+    };
+    let is_logged = |parts: [&str; 2]| node.output().lines().any(|line| parts.iter().all(|part| line.contains(part)));
+    wait_until("the log names both", || {
+        let external = Command::new("ldapwhoami").args(["-Y", "EXTERNAL", "-H", &socket_url(node)]).output();
+        fails(&external.unwrap(), "(49)");
+        who(&mut login(node, "u0"), "u2").is(123);
+        is_logged(["invalidCredentials", "cn=peercred"]) && is_logged([&dn("u0"), &dn("u2")])
+    });
+
+    others.iter_mut().for_each(Node::kill);
+    eventually(node, |node| !text(&node.admin(&["status"])).contains("is the leader"));
+    who(&mut admin(node), "u2").ok();
 }
 
 #[test]

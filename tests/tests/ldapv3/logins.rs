@@ -129,6 +129,24 @@ pub fn external(site: &mut Site<'_>) {
     succeeds(&by_socket(site), &format!("dn:{}", site.dn("cy")));
     site.node.admin_ok(&["account", "lock", &site.dn("bob")]);
     fails(&by_certificate(site, Some("viewer")), "(49)");
+
+    // The certificate of an account that is gone has no place in the tree.
+    set(site.node, "authz.regexp", &format!("authz-regexp cn=(viewer) cn=$1,{}", site.base));
+    let (viewer, policy) = (site.dn("viewer"), site.dn("policy"));
+    site.admin
+        .add(&policy, &[("objectClass", &["device", "pwdPolicy"]), ("pwdAttribute", &["userPassword"])])
+        .unwrap()
+        .ok();
+    site.admin.add(&viewer, &[("objectClass", &["device"]), ("pwdPolicySubentry", &[&policy])]).unwrap().ok();
+    for (start, outcome) in [("29000101000000Z", "(49)"), ("20000101000000Z", &viewer)] {
+        site.replace(&[], "viewer", "pwdStartTime", &[start]).ok();
+        let output = by_certificate(site, Some("viewer"));
+        has(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()), outcome);
+    }
+    site.admin.delete(&viewer).unwrap().ok();
+    let output = by_certificate(site, Some("viewer"));
+    succeeds(&output, "cn=viewer");
+    assert!(!String::from_utf8_lossy(&output.stdout).contains(&viewer));
     site.node.admin_ok(&["config", "unset", "authz.regexp"]);
 }
 

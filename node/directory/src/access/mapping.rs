@@ -94,6 +94,12 @@ impl Mapping {
         Ok((Mapping(rules), stored.join(" ")))
     }
 
+    /// Returns whether the rule for `name` builds a DN from parts of that name.
+    pub(crate) fn builds_dn(&self, name: &str) -> bool {
+        let rule = self.0.iter().find(|(pattern, _)| pattern.is_match(name));
+        matches!(rule, Some((_, Mapped::Dn(dn))) if dn.contains('$'))
+    }
+
     /// Applies the rules to a DN in normal form. Its values have their special characters escaped
     /// in hex, which a DN and a filter both understand.
     pub(crate) fn map(&self, name: &str) -> Option<Mapped> {

@@ -34,6 +34,25 @@ impl ReadView {
         })
     }
 
+    /// Returns the identity of a SASL EXTERNAL client that has proved `name`.
+    ///
+    /// # Errors
+    /// Fails like [`ReadView::mapped`] and [`ReadView::identity_of`].
+    pub fn external_identity(&self, name: &Dn) -> Result<Identity, OpError> {
+        let is_user = self.settings().in_force().unmapped_are_users;
+        let (own, mapped) = (normal_name(name, self.schema()), self.mapped(name)?);
+        // The certificate of an account that has been deleted or moved must lose the rights of
+        // that place in the tree.
+        if !is_user && self.config.mapping().builds_dn(&own) {
+            let norm = Name::parse(&mapped, self.schema())?.norm;
+            let found = dit::resolve(&self.store, self.settings().naming_contexts(), &norm)?;
+            if matches!(found, Resolved::Missing { nearest: Some(_), .. }) && !self.settings().is_admin(&norm) {
+                return self.identity_of(&own, is_user);
+            }
+        }
+        self.identity_of(&mapped, is_user)
+    }
+
     /// Returns the DN of an identity, which is empty for an anonymous client.
     pub fn dn_of_identity(&self, identity: &Identity) -> String {
         match identity {

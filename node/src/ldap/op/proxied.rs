@@ -2,6 +2,7 @@
 
 use bindery_directory::{Identity, OpErrorKind, ReadView};
 use bindery_wire::Request;
+use bindery_wire::oid::extended::WHO_AM_I;
 
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
@@ -21,6 +22,7 @@ pub async fn assume(
     // Apply does not repeat this check, so a write must see every revoked permission.
     let view = match request {
         Request::Search(_) | Request::Compare(_) => connection.view(controls).await?,
+        Request::Extended(request) if request.name == WHO_AM_I.as_bytes() => connection.view(controls).await?,
         _ => connection.catch_up().await?,
     };
     let other = authorized(connection, &view, authz_id)?;

@@ -117,18 +117,22 @@ fn hide_syntax(answer: Answer) -> Answer {
     if answer.code() == ResultCode::INVALID_DN_SYNTAX { Answer::invalid_credentials() } else { answer }
 }
 
-/// Binds as the name that the connection proves. A deliberate lock applies, but the password and
-/// its policy play no part.
+/// Binds as the name that the connection proves. A deliberate lock and the account's period of
+/// validity apply, but its password plays no part.
 fn external(connection: &mut Connection, view: &ReadView) -> Result<Answer, Answer> {
     let name = connection.link.external_name().ok_or_else(Answer::invalid_credentials)?;
-    let identity = view.identity_of(&view.mapped(&name)?, view.settings().in_force().unmapped_are_users);
-    connection.identity = identity.map_err(|error| match hide_syntax(error.clone().into()) {
+    connection.identity = view.external_identity(&name).map_err(|error| match hide_syntax(error.clone().into()) {
         answer if answer.code() == ResultCode::INVALID_CREDENTIALS => Answer::sasl_failed(format!(
             "the certificate's subject is no usable DN ({error}): map it with authz.regexp"
         )),
         other => other,
     })?;
     connection.require_active(view).map_err(|_| Answer::invalid_credentials())?;
+    if let Identity::User { id, .. } = connection.identity
+        && view.account(id)?.and_then(|own| own.state.begins_us) > Some(connection.server.accounts.now_us())
+    {
+        return Err(Answer::invalid_credentials());
+    }
     Ok(Answer::success())
 }
 

@@ -10,7 +10,9 @@ use bindery_directory::access::is_secret;
 use bindery_directory::{Identity, Mechanism, Scope};
 use bindery_model::filter::Filter;
 use bindery_model::schema::Schema;
+use bindery_wire::RequestMessage;
 use bindery_wire::extended::{PasswordModifyRequest, TransactionEnd};
+use bindery_wire::oid::control::PROXIED_AUTHORIZATION;
 use bindery_wire::oid::extended::{PASSWORD_MODIFY, TRANSACTION_END};
 use bindery_wire::request::{Authentication, ChangeOperation, Request};
 use bindery_wire::result_code::ResultCode;
@@ -29,6 +31,8 @@ pub struct Line<'a> {
     pub who: &'a Identity,
     /// The client itself, if it acts as `who`.
     pub proxy: Option<&'a Identity>,
+    /// The name that the client's certificate or process proves, in a bind with SASL EXTERNAL.
+    pub external: Option<String>,
     /// The end user's session, if the client has described one.
     pub session: &'a str,
     pub operation: Operation,
@@ -50,6 +54,7 @@ impl Line<'_> {
             peer = self.peer.map(tracing::field::display),
             who,
             proxy = self.proxy.map(name),
+            external = self.external,
             session = Some(self.session).filter(|session| !session.is_empty()),
             result = %self.result,
             us = self.took.as_micros() as u64,
@@ -116,6 +121,16 @@ pub fn describe(request: &Request<'_>) -> String {
             }
         }
         Request::Unbind | Request::Abandon(_) => String::new(),
+    }
+}
+
+/// Describes a request that was not performed, with the identity that it wanted to act as.
+pub fn describe_refused(message: &RequestMessage<'_>) -> String {
+    let what = describe(&message.request);
+    let proxied = message.controls.iter().find(|control| control.oid == PROXIED_AUTHORIZATION.as_bytes());
+    match proxied.and_then(|control| control.value) {
+        Some(authz_id) => format!("{what} as {:?}", text(authz_id)),
+        None => what,
     }
 }
 

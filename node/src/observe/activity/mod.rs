@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use operations::Operations;
 
-pub use access_log::{Line, describe, describe_search};
+pub use access_log::{Line, describe, describe_refused, describe_search};
 pub use cost::SearchCost;
 pub use slow_searches::{Shape, SlowSearches};
 
