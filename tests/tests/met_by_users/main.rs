@@ -15,6 +15,7 @@ mod deployment;
 mod editors;
 mod environment;
 mod first_start;
+mod from_389;
 mod ldif_files;
 mod logins;
 mod migration_page;

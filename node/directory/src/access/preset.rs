@@ -23,6 +23,18 @@ pub const PASSWORD_ATTRIBUTES: [&str; 13] = [
     "nisSecretKey",
 ];
 
+/// The secrets in the schemas of Heimdal, FreeIPA and 389 Directory Server. The presets do not
+/// hide them, because a rule can name only what the schema defines.
+pub(crate) const FOREIGN_SECRETS: [&str; 7] = [
+    "krb5Key",
+    "ipaNTHash",
+    "passwordHistory",
+    "ntUserPassword",
+    "ntUserNtPassword",
+    "netscapeReversiblePassword",
+    "nsSymmetricKey",
+];
+
 /// Users may write this many of the leading [`PASSWORD_ATTRIBUTES`] in their own entry.
 const OWN_PASSWORDS: usize = 5;
 
@@ -31,7 +43,7 @@ const OWN_PASSWORDS: usize = 5;
 pub fn is_secret(schema: &Schema, description: &[u8]) -> bool {
     let name = description.split(|byte| *byte == b';').next().unwrap_or_default();
     let Some(id) = schema.attribute_id(name) else { return true };
-    let mut passwords = PASSWORD_ATTRIBUTES.iter().filter_map(|name| schema.attribute(name));
+    let mut passwords = PASSWORD_ATTRIBUTES.iter().chain(&FOREIGN_SECRETS).filter_map(|name| schema.attribute(name));
     passwords.any(|password| schema.subtypes(password.id).contains(&id))
 }
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::{AccessRules, Asker, Identity, Lookup, PASSWORD_ATTRIBUTES, Peer, Rights, Subject, Table};
+use crate::access::{
+    AccessRules, Asker, FOREIGN_SECRETS, Identity, Lookup, PASSWORD_ATTRIBUTES, Peer, Rights, Subject, Table,
+};
 use crate::error::DirectoryError;
 use crate::settings::{ProxyPolicy, Settings};
 use crate::state::view::ReadView;
@@ -19,8 +21,6 @@ const STRANGER: &str = "uid=any account";
 const STRANGER_ID: u64 = u64::MAX;
 /// The maximum number of places at which to try that account. Each may test every rule.
 const PARENTS_MAX: usize = 200;
-/// The keys in the schemas of Heimdal and FreeIPA. The presets do not hide them.
-const UNLISTED_SECRETS: [&str; 2] = ["krb5Key", "ipaNTHash"];
 
 /// Password hashes that clients without any privilege can read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,10 +38,14 @@ fn shows(table: &Table, attribute: &AttributeType) -> bool {
 }
 
 impl ReadView {
+    /// Returns whether the schema has secret attributes that the presets do not hide.
+    pub fn has_foreign_secrets(&self) -> bool {
+        FOREIGN_SECRETS.iter().any(|name| self.schema().attribute(name).is_some())
+    }
+
     /// Returns the worst exposure of password hashes under the access rules of `settings`.
     pub fn exposure(&self, settings: &Settings) -> Result<Option<Exposure>, DirectoryError> {
-        let has_unlisted = UNLISTED_SECRETS.iter().any(|name| self.schema().attribute(name).is_some());
-        if settings.custom_access_rules().is_none() && !has_unlisted {
+        if settings.custom_access_rules().is_none() && !self.has_foreign_secrets() {
             return Ok(None);
         }
         let rules = AccessRules::new(&settings.access_rules(), &self.config.schema);
@@ -131,7 +135,7 @@ impl ReadView {
     ) -> Result<Option<(&AttributeType, String)>, DirectoryError> {
         let peer = Peer::stranger();
         let asker = Asker::new(rules, identity, self.lookup_under(settings, &peer));
-        let secrets = PASSWORD_ATTRIBUTES.iter().chain(&UNLISTED_SECRETS);
+        let secrets = PASSWORD_ATTRIBUTES.iter().chain(&FOREIGN_SECRETS);
         let secrets: Vec<_> = secrets.filter_map(|name| self.config.schema.attribute(name)).collect();
         let Some(&password) = secrets.first().filter(|_| asker.may_anywhere(Rights::READ)) else { return Ok(None) };
         // Test a hypothetical entry first, since the real ones may be loaded later. Rules that

@@ -2,8 +2,10 @@
 //!
 //! [`start`] creates a `job` and chooses a strategy: `initial` bulk-loads an empty directory or a
 //! skeleton, and `incremental` adds to any other. Both read the input with `receive` and `parse`,
-//! and report to the client with `progress` and `notes`.
+//! and report to the client with `progress` and `notes`. `from_389` finds what needs a note in the
+//! exports of that server.
 
+mod from_389;
 mod incremental;
 mod initial;
 mod job;

@@ -8,6 +8,9 @@ use bindery_directory::{ReadView, Walk};
 use bindery_proto::admin::LoadSummary;
 use parking_lot::Mutex;
 
+use super::from_389::Peculiarity;
+use crate::admin::handler::{access_review, config};
+
 /// The input chooses the names of schemes and options, so the number of remarks needs a limit.
 const REMARKS_MAX: usize = 32;
 /// A smaller load takes about a second on either path.
@@ -33,6 +36,8 @@ pub enum Remark {
     PartialValues,
     /// A mirror may mistake who a record is.
     Pairing(Doubt),
+    /// 389 Directory Server gives a line a meaning that Bindery does not.
+    From389(Peculiarity),
 }
 
 /// Counts remarks, and remembers the first line of each.
@@ -89,6 +94,10 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
              has neither the lock nor the groups outside the input, so move it with ldapmodrdn first",
             counted(count, "account", "accounts")
         ),
+        Remark::From389(peculiarity) => {
+            let (what, advice) = peculiarity.explain();
+            format!("warning: this export of 389 has {what} ({count}, first in line {line}); {advice}")
+        }
         Remark::UnusablePassword(scheme) if scheme == "SASL" => format!(
             "warning: {} with {{SASL}} will not work (first in line {line}) unless ldap.pass_through names a server on every node",
             counted(count, "password", "passwords")
@@ -118,6 +127,17 @@ pub fn advice(summary: &LoadSummary, view: &ReadView) -> Vec<String> {
     // The load has succeeded even if the policies cannot be read. `healthcheck` reports that.
     let mut notes = view.password_policy_warnings().unwrap_or_default();
     notes.extend(view.admin_entry_warning());
+    if summary.deleted > 0 {
+        let missing = config::missing_policy(view, view.settings()).unwrap_or_default();
+        notes.extend(missing.map(|what| format!("warning: {what}; add that entry again")));
+    }
+    // The check can take a second, and `access set` has made it for the usual secrets.
+    if summary.added + summary.replaced > 0
+        && view.has_foreign_secrets()
+        && let Ok(Some(exposure)) = view.exposure(view.settings())
+    {
+        notes.push(format!("warning: {}; {}", access_review::describe(&exposure), access_review::remedy(&exposure)));
+    }
     if !summary.bulk && summary.added >= SLOW_ENTRIES_MIN {
         notes.push(
             "the directory already had entries, so these were added in batches; a load into an empty directory is \

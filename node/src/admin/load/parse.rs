@@ -12,10 +12,12 @@ use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, LdifErrorKi
 use bindery_model::password::{self, MAX_CLEAR_BYTES};
 use bindery_model::schema::Schema;
 
+use super::from_389::Peculiarity;
 use super::job::{ClearPolicy, Options};
 use super::notes::{RANGE_ADVICE, Remark};
 use super::progress::{Counters, Problem};
 use super::rebase::Rebase;
+use crate::host::time::now_s;
 
 /// The input chooses the names of schemes and options. Real ones are shorter than this.
 const NAME_CHARS_MAX: usize = 32;
@@ -28,6 +30,8 @@ pub struct Interpreter<'a> {
     rebase: Option<&'a Rebase>,
     counters: &'a Counters,
     id_magic: IdMagic,
+    /// When the load began, if the schema is that of 389 Directory Server.
+    from_389_at_us: Option<i64>,
     /// The number of cleartext passwords seen so far.
     clear_seen: AtomicU64,
 }
@@ -41,7 +45,17 @@ impl<'a> Interpreter<'a> {
         rebase: Option<&'a Rebase>,
         counters: &'a Counters,
     ) -> Interpreter<'a> {
-        Interpreter { options, schema, settings, rebase, counters, id_magic, clear_seen: AtomicU64::new(0) }
+        let from_389_at_us = schema.attribute("nsUniqueId").map(|_| now_s().cast_signed() * 1_000_000);
+        Interpreter {
+            options,
+            schema,
+            settings,
+            rebase,
+            counters,
+            id_magic,
+            from_389_at_us,
+            clear_seen: AtomicU64::new(0),
+        }
     }
 
     /// Converts a record to an entry, and locates its cleartext passwords.
@@ -109,6 +123,12 @@ impl<'a> Interpreter<'a> {
             rebase.apply(&mut dn, &mut lines, &self.schema);
         }
         lines.retain(|line| !line.value.is_empty() || self.keeps_empty(line));
+        if let Some(now_us) = self.from_389_at_us {
+            let found = lines.iter().filter_map(|line| Some((Peculiarity::of_line(line, now_us)?, line.line)));
+            for (peculiarity, line) in found.chain(Peculiarity::of_dn(&dn).map(|own| (own, first_line))) {
+                self.counters.remarks.add(Remark::From389(peculiarity), line);
+            }
+        }
         let mut clear = Vec::new();
         for (at, line) in lines.iter().enumerate() {
             if let Some(why) = self.invisible_fault(line) {
@@ -148,9 +168,10 @@ impl<'a> Interpreter<'a> {
     fn note_unknown_options(&self, line: &AttributeLine<'_>) {
         let options = line.description.split(';').skip(1).map(str::to_ascii_lowercase);
         for option in options.filter(|option| !option.is_empty() && !self.settings.allows_option(option)) {
-            let remark = match option.starts_with("range=") {
-                true => Remark::PartialValues,
-                false => Remark::UnknownOption(option.chars().take(NAME_CHARS_MAX).collect()),
+            let remark = match Peculiarity::of_option(&option).filter(|_| self.from_389_at_us.is_some()) {
+                Some(peculiarity) => Remark::From389(peculiarity),
+                None if option.starts_with("range=") => Remark::PartialValues,
+                None => Remark::UnknownOption(option.chars().take(NAME_CHARS_MAX).collect()),
             };
             self.counters.remarks.add(remark, line.line);
         }

@@ -12,6 +12,10 @@ use super::report::Outcome::{Needless, Open, Taken};
 /// OpenLDAP's OID arc. Only its configuration, monitor and log entries use these definitions.
 const OPENLDAP_ARC: &str = "1.3.6.1.4.1.4203.";
 
+/// A replicated 389 server writes this attribute into an entry of its own, but defines it nowhere.
+const KEEP_ALIVE_389: &str =
+    "attributetype ( keepalivetimestamp-oid NAME 'keepalivetimestamp' SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )";
+
 /// Returns the schema file keyword for a definition, or `None` for any other directive.
 pub fn keyword(directive: &Directive) -> Option<&'static str> {
     slapd_keyword(&directive.key())
@@ -70,6 +74,12 @@ pub fn collect(directives: &[Directive], notes: &mut Notes) -> (Schema, String) 
         notes.add(directive, Open, "content rules are not supported: object classes alone determine the attributes");
     }
     if let Some(directive) = directives.iter().find(|one| one.origin == Origin::Schema389) {
+        if merge.schema().attribute("nsUniqueId").is_some()
+            && merge.schema().attribute("keepalivetimestamp").is_none()
+            && let Err(error) = merge.whole_file(KEEP_ALIVE_389, MergeMode::Import389)
+        {
+            notes.add(directive, Open, error.problem);
+        }
         let text = "aci values, roles, CoS and the password policies of 389 load, but have no effect: set access rules \
                     with \"bindery access set\" before the load";
         notes.add(&Directive { name: "aci".to_owned(), ..directive.clone() }, Open, text);

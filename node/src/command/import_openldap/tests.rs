@@ -453,7 +453,7 @@ fn only_missing_definitions_are_imported_from_a_389_schema() {
         objectClasses: ( 2.16.840.1.113730.3.2.12 NAME 'passwordObject' SUP top AUXILIARY MAY ( passwordExpWarned ) )\n";
     let directives = cn_config::read_ldif(Path::new("02common.ldif"), text.as_bytes(), &mut Files::new()).unwrap();
     let plan = plan(&directives);
-    for name in ["NAME 'passwordExpWarned'", "'nsUniqueId'", "'passwordObject'"] {
+    for name in ["NAME 'passwordExpWarned'", "'nsUniqueId'", "'passwordObject'", "'keepalivetimestamp'"] {
         assert!(plan.schema.contains(name), "{name}: {}", plan.schema);
     }
     assert!(!plan.schema.contains("'cn'") && !plan.schema.contains("pwdExpirationWarned"), "{}", plan.schema);

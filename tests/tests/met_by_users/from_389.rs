@@ -1,0 +1,61 @@
+//! Exports of 389 Directory Server. `tests/programs/389` uses the real server.
+
+use bindery_tests::process::{Node, ProcessCluster, SUFFIX};
+
+use crate::support::*;
+
+const ATTRIBUTES: [&str; 6] = [
+    "nsUniqueId",
+    "passwordHistory",
+    "accountUnlockTime",
+    "passwordExpirationTime",
+    "nsRoleDN",
+    "accountInactivityLimit",
+];
+
+fn with_schema() -> ProcessCluster {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let define = |name| format!("attributeTypes: ( {name}-oid NAME '{name}' SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )\n");
+    let input = file(node, "389.ldif", format!("dn: cn=schema\n{}", ATTRIBUTES.map(define).concat()));
+    node.admin_ok(&["import-openldap", &input, "--apply", "--out", node.directory.join("out").to_str().unwrap()]);
+    cluster
+}
+
+fn mirror(node: &Node, lines: &str) -> String {
+    let ldif = format!("{TOP}dn: cn=a,{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\n{lines}\n");
+    text(&node.admin(&["load", "--mirror", &file(node, "export.ldif", ldif)]))
+}
+
+#[test]
+fn a_load_names_what_389_has_barred_or_hidden() {
+    let cluster = with_schema();
+    let node = &cluster.nodes[0];
+    let harmless = "keepalivetimestamp: 1\naccountUnlockTime: 20200101000000Z\npasswordExpirationTime: 29000101000000Z";
+    let report = mirror(node, harmless);
+    assert!(!report.contains("warning") && found(node, "(keepalivetimestamp=1)") == Some(1), "{report}");
+    for (lines, warning) in [
+        ("accountUnlockTime: 19700101000000Z", "permanent lockouts (1, first in line"),
+        ("passwordExpirationTime: 20200101000000Z", "expired passwords"),
+        ("nsRoleDN: cn=nsmanageddisabledrole,dc=x", "a role disables"),
+        ("accountInactivityLimit: 5", "inactivity limits"),
+        ("pwdPolicySubentry: cn=a,cn=nsPwPolicyContainer,dc=x", "their own password policy"),
+        ("description;vucsn-677c: x", "without -r"),
+        ("\ndn: nsuniqueid=1+cn=a,dc=x\nobjectClass: device", "replication conflicts"),
+        ("passwordHistory: 20200101000000Z{SSHA}x", "read the password hashes in passwordHistory"),
+    ] {
+        has(&mirror(node, lines), warning);
+    }
+    let rules = format!("access to attrs=passwordHistory by * none\n{}", node.admin_ok(&["access", "show"]));
+    node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
+    assert!(!mirror(node, "passwordHistory: hidden").contains("warning"));
+}
+
+#[test]
+fn a_mirror_warns_if_it_deletes_the_default_policy() {
+    let cluster = with_schema();
+    let node = &cluster.nodes[0];
+    mirror(node, "");
+    set_policy(node, "pwdLockout: TRUE\n");
+    has(&mirror(node, ""), "no policy is in force");
+}
