@@ -1,6 +1,6 @@
 //! Completes refusals, and adds advice where a request shows a common misunderstanding.
 
-use bindery_directory::ReadView;
+use bindery_directory::{ReadView, SUBSCHEMA_DN};
 use bindery_model::dn::Dn;
 use bindery_wire::request::Request;
 use bindery_wire::result_code::ResultCode;
@@ -11,6 +11,7 @@ use super::respond::Answer;
 const NO_CONFIG_ENTRIES: &str = "Bindery has no cn=config, because its settings are not entries: use `bindery schema add`, \
      `bindery access set`, `bindery index add` or `bindery config set`, or convert slapd's configuration with \
      `bindery import-openldap`";
+const NO_SCHEMA_WRITES: &str = "the schema cannot be changed over LDAP: use `bindery schema add`";
 /// The example repeats nothing from the request, where the name may be a mistyped password.
 const FULL_DN: &str = "to log in, use the full DN, for example uid=ada,ou=people,dc=example,dc=com";
 
@@ -41,6 +42,9 @@ pub fn for_target(connection: &Connection, dn: &[u8], answer: Answer) -> Answer 
     }
     let view = connection.server.reads.latest();
     let answer = answer.spelled(&view);
+    if answer.code() == ResultCode::NO_SUCH_OBJECT && dn.eq_ignore_ascii_case(SUBSCHEMA_DN.as_bytes()) {
+        return answer.advising(NO_SCHEMA_WRITES);
+    }
     if Dn::parse(dn).is_ok_and(|dn| expects_slapd(&view, &dn)) { answer.advising(NO_CONFIG_ENTRIES) } else { answer }
 }
 

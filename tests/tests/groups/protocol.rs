@@ -124,6 +124,12 @@ fn a_persistent_search_reports_the_requested_types_of_change() {
     follower.expect(all, [Changed(ChangeType::Delete, dn("c"), None)]);
     assert_eq!(follower.entries.last().unwrap().values("sn"), ["c"]);
     follower.expect(deletions, ["a", "b", "c", "c"].map(|uid| Plain(dn(uid))));
+
+    let wanted = PersistentSearch { change_types: 15, changes_only: true, return_entry_changes: true };
+    let entering = follower.persistent(&search(SUFFIX, "(uid=f)"), wanted);
+    round_trip(&mut follower);
+    writer.modify_dn(&dn("e"), "uid=f", true, None).unwrap().ok();
+    follower.expect(entering, [Changed(ChangeType::Add, dn("f"), None)]);
 }
 
 #[test]

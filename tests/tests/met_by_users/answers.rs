@@ -71,6 +71,9 @@ fn u04_requests_for_cn_config_name_the_commands() {
         }
     }
     assert_eq!(client.bind(&format!("cn=config,{SUFFIX}"), "secret").unwrap().is(49).diagnostic, "");
+    let definition = "( 1.2.3.4 NAME 'tag' SUP name )";
+    let refusal = admin(&cluster.nodes[0]).modify("cn=subschema", &[(Add, "attributeTypes", &[definition])]);
+    has(&refusal.unwrap().is(32).diagnostic, "bindery schema add");
 }
 
 #[test]

@@ -92,17 +92,19 @@ pub fn entry_change(
     wanted: &PersistentSearch,
 ) {
     let (Update::Present { attributes, .. } | Update::Deleted { attributes }) = update else { return };
+    // The client may have had no right to see the entry under its former name.
+    let was_in_result = matches!(update, Update::Present { is_new: false, .. });
     let change_type = match record.kind() {
         RecordKind::Add => ChangeType::Add,
         RecordKind::Delete => ChangeType::Delete,
+        // JNDI stops listening after a rename without the former name.
+        RecordKind::Rename if !was_in_result && wanted.change_types & ChangeType::Add as u8 != 0 => ChangeType::Add,
         RecordKind::Rename => ChangeType::ModifyDn,
         _ => ChangeType::Modify,
     };
     if wanted.change_types & change_type as u8 == 0 || record.cause() == Cause::Login {
         return;
     }
-    // The client may have had no right to see the entry under its former name.
-    let was_in_result = matches!(update, Update::Present { is_new: false, .. });
     let previous = record.old_dn.as_ref().filter(|_| was_in_result).map(|dn| view.spelled(dn));
     let previous_dn = previous.as_deref().map(str::as_bytes);
     let mut value = Vec::new();

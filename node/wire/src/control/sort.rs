@@ -1,6 +1,6 @@
 //! Server-side sorting (RFC 2891).
 
-use crate::ber::{ENUMERATED, Reader, SEQUENCE, context, read::whole, write};
+use crate::ber::{BOOLEAN, ENUMERATED, OCTET_STRING, Reader, SEQUENCE, context, read::whole, write};
 use crate::error::{DecodeError, DecodeErrorKind};
 use crate::limits::Limits;
 use crate::list::{Element, List};
@@ -38,8 +38,13 @@ impl<'a> Element<'a> for SortKey<'a> {
     fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let mut key = reader.sequence("sortKey")?;
         let attribute = key.octets("attributeType")?;
-        let ordering_rule = key.optional_octets(ORDERING_RULE, "orderingRule")?;
-        let reverse = match key.optional(REVERSE_ORDER, "reverseOrder")? {
+        // Ruby's net-ldap omits the context tags, and sends an empty rule for the default.
+        let is_untagged = matches!(key.peek_tag(), Some(OCTET_STRING | BOOLEAN));
+        let (rule_tag, reverse_tag) =
+            if is_untagged { (OCTET_STRING, BOOLEAN) } else { (ORDERING_RULE, REVERSE_ORDER) };
+        let ordering_rule =
+            key.optional_octets(rule_tag, "orderingRule")?.filter(|rule| !is_untagged || !rule.is_empty());
+        let reverse = match key.optional(reverse_tag, "reverseOrder")? {
             Some(tlv) => tlv.boolean("reverseOrder")?,
             None => false,
         };
@@ -94,5 +99,17 @@ impl<'a> SortResponse<'a> {
             write::put_enumerated(out, self.result.0.into());
             write::put_optional(out, ATTRIBUTE_TYPE, self.attribute);
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_without_context_tags_keeps_its_direction() {
+        let value = b"\x30\x0b\x30\x09\x04\x02sn\x04\x00\x01\x01\xff";
+        let keys: Vec<_> = SortRequest::decode(value, &Limits::DEFAULT).unwrap().keys.iter().collect();
+        assert_eq!(keys, [SortKey { attribute: b"sn", ordering_rule: None, reverse: true }]);
     }
 }
