@@ -72,7 +72,9 @@ impl From<WriteError> for Status {
 /// Converts a failed membership or leadership change to a gRPC status.
 pub fn of_change(error: ChangeError) -> Status {
     match error {
-        ChangeError::NoLeader { .. } => Status::unavailable(error.to_string()),
+        ChangeError::NoLeader { .. } => {
+            Status::unavailable(format!("{error}; check the cluster with \"bindery status\""))
+        }
         ChangeError::Refused { .. } => Status::failed_precondition(error.to_string()),
         ChangeError::Unknown { .. } => Status::unknown(error.to_string()),
     }

@@ -123,7 +123,7 @@ impl AdminService {
 #[tonic::async_trait]
 impl admin_server::Admin for AdminService {
     async fn get_status(&self, request: Request<StatusRequest>) -> Result<Response<StatusReply>, Status> {
-        Ok(Response::new(status::cluster(&self.shared, request.into_inner()).await))
+        Ok(Response::new(status::cluster(&self.shared, request).await))
     }
 
     async fn verify(&self, request: Request<VerifyRequest>) -> Result<Response<VerifyReply>, Status> {
@@ -410,13 +410,18 @@ impl admin_server::Admin for AdminService {
         self.answer(async |view| self.blocking(move || check_access::check(&view, &request)).await).await
     }
 
-    async fn check_health(&self, _: Request<CheckHealthRequest>) -> Result<Response<CheckHealthReply>, Status> {
+    async fn check_health(&self, request: Request<CheckHealthRequest>) -> Result<Response<CheckHealthReply>, Status> {
         // Check the contents first. Reading them may uncover a corrupt page, which the status then
         // reports.
         let view = self.shared.parts.directory.view();
         let passes_through = self.shared.parts.config.pass_through.is_some();
         let of_contents = self.blocking(move || Ok(health::of_contents(&view, passes_through))).await?;
-        let status = status::gather(&self.shared, StatusRequest { local: false, activity: true }).await;
+        let status = status::gather_within(
+            &self.shared,
+            StatusRequest { local: false, activity: true },
+            status::patience(&request),
+        )
+        .await;
         let mut findings = health::of_status(&status, false, now_s());
         findings.extend(of_contents);
         Ok(Response::new(CheckHealthReply { findings }))

@@ -12,12 +12,19 @@ use crate::joint::Step;
 use crate::metrics::{Metrics, is_membership_committed, last_contact, leader_id, matched_index};
 use crate::state::inner::Inner;
 use crate::state::running::Running;
-use crate::types::Member;
+use crate::types::{Member, TypeConfig};
 
 /// The timeout for committing all entries of an admission.
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often to check which voters have responded.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Why a leader has not written an entry, if it has lost its quorum or its role.
+pub(super) const NO_QUORUM: &str = "the leader cannot reach a quorum";
+
+fn why_unwritten(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> String {
+    if error.forward_to_leader().is_some() { NO_QUORUM.to_owned() } else { error.to_string() }
+}
 
 impl Inner {
     /// Returns how long a member must be silent to count as unreachable.
@@ -109,12 +116,12 @@ impl Inner {
                 }
                 return Ok(id);
             }
-            self.may_replace(running, &metrics, id).await?;
+            self.may_replace(running, &metrics, id, &known.address).await?;
         } else if membership.nodes().count() >= MAX_MEMBERS {
             return Err(format!("a cluster has at most {MAX_MEMBERS} members; remove one first"));
         } else if !by_admin && !self.options.peers.iter().any(|p| p.name == member.name) {
             return Err(format!(
-                "{:?} is not a member; admit it with: bindery member add {} {}",
+                "{:?} is not a member; on a member, admit it with: bindery member add {} {}",
                 member.name, member.name, member.address
             ));
         }
@@ -128,13 +135,14 @@ impl Inner {
         }
         let mut member = member;
         if let Some((&old, known)) = same_name {
-            tracing::info!(name = member.name, old, "replacing a member whose directory is lost");
+            let (from, to) = (&known.address, &member.address);
+            tracing::warn!(name = member.name, old, from, to, "an empty node replaces the member with its name");
             // The replacement of a replica stays a replica, unless an administrator decides
             // otherwise.
             member.replica |= known.replica && !by_admin;
             self.remove_id(running, old).await?;
         }
-        let blank = running.raft.write_blank().await.map_err(|e| e.to_string())?;
+        let blank = running.raft.write_blank().await.map_err(why_unwritten)?;
         // A committed index is unique, and the offset skips the founders' ids.
         let id = blank.log_id.index + MAX_FOUNDERS as u64;
         tracing::info!(name = member.name, id, "admitting a node");
@@ -154,9 +162,12 @@ impl Inner {
     }
 
     /// Checks that member `old` is unreachable and that the others have a quorum without it.
-    async fn may_replace(&self, running: &Running, metrics: &Metrics, old: u64) -> Result<(), String> {
+    async fn may_replace(&self, running: &Running, metrics: &Metrics, old: u64, address: &str) -> Result<(), String> {
         if self.reachable(running, metrics, old) {
-            return Err("a member with this name can still be reached; stop it before replacing it".into());
+            return Err(format!(
+                "a member with this name can still be reached at {address}, and this node takes its place as soon as \
+                 it stops; if that is not intended, stop this node and give it its own id"
+            ));
         }
         let rest = metrics.membership_config.membership().voter_ids().filter(|id| *id != old).collect();
         self.await_majority(running, &rest).await
@@ -168,7 +179,7 @@ impl Inner {
         if is_membership_committed(metrics) {
             return Ok(());
         }
-        let blank = running.raft.write_blank().await.map_err(|e| e.to_string())?;
+        let blank = running.raft.write_blank().await.map_err(why_unwritten)?;
         // In another term, the blank entry may follow another log.
         if blank.log_id.leader_id != metrics.vote.leader_id {
             return Err("the leader has changed; try again".into());
@@ -184,11 +195,11 @@ impl Inner {
                 Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                     ChangeMembershipError::UncommittedLeaderLog(_),
                 ))) => tokio::time::sleep(POLL_INTERVAL).await,
-                result => break result.map_err(|e| e.to_string())?,
+                result => break result.map_err(why_unwritten)?,
             }
         };
         if written.membership.is_some_and(|membership| membership.get_joint_config().len() > 1) {
-            running.raft.change_membership(Step::finish(), false).await.map_err(|e| e.to_string())?;
+            running.raft.change_membership(Step::finish(), false).await.map_err(why_unwritten)?;
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use tokio::time::{Duration, Instant};
 use wire::change_reply::Result as Outcome;
 use wire::change_request::{Add, Change, Remove};
 
+use super::admit::NO_QUORUM;
 use crate::codec::{member_from_wire, sixteen};
 use crate::error::ChangeError;
 use crate::rpc::envelope::certainly_unsent;
@@ -179,7 +180,9 @@ impl Inner {
             Ok(reply) => Some(
                 reply.into_inner().result.unwrap_or_else(|| Outcome::Unknown("the leader's answer is empty".into())),
             ),
-            Err(status) => certainly_unsent(&status).then(|| Outcome::NoLeader(status.message().to_owned())),
+            Err(status) => {
+                certainly_unsent(&status).then(|| Outcome::NoLeader(format!("{address}: {}", status.message())))
+            }
         }
     }
 
@@ -232,6 +235,8 @@ impl Inner {
         let member = Member { name: add.name, address: add.address, incarnation, replica: add.replica };
         match self.admit_member(running, member, true).await {
             Ok(id) => Outcome::Done(id),
+            // A repeated admission does no harm, so the next leader can start over.
+            Err(why) if why == NO_QUORUM => Outcome::NoLeader(why),
             Err(why) => Outcome::Refused(why),
         }
     }

@@ -110,6 +110,34 @@ fn a_leader_without_a_quorum_says_so_and_stops_without_a_handover() {
 }
 
 #[test]
+fn a_short_timeout_blames_the_frozen_node() {
+    let cluster = ProcessCluster::three();
+    let leader = cluster.leader();
+    let frozen = &cluster.nodes[(leader + 1) % 3];
+    signal(frozen.pid(), Signal::STOP);
+    // A busy machine may need more than the remaining half second.
+    eventually(&cluster.nodes[leader], |node| {
+        text(&node.admin(&["status", "--timeout", "2"])).contains("2 of 3 nodes")
+    });
+    signal(frozen.pid(), Signal::CONT);
+}
+
+#[test]
+fn a_leader_without_a_quorum_does_not_call_an_admission_refused() {
+    let mut cluster = ProcessCluster::three();
+    let mut other = ProcessCluster::prepare(ClusterOptions { nodes: 4, ..ClusterOptions::default() });
+    let (leader, new) = (cluster.leader(), &mut other.nodes[3]);
+    new.start();
+    (0..3).filter(|n| *n != leader).for_each(|n| cluster.nodes[n].kill());
+    let node = &cluster.nodes[leader];
+    eventually(node, |node| text(&node.admin(&["status"])).contains(" isolated "));
+    eventually(new, |new| text(&new.admin(&["status"])).contains("looking for its cluster"));
+    let output = node.admin(&["member", "add", "node4", &new.grpc.to_string()]);
+    fails(&output, "cannot reach a quorum");
+    assert_eq!(output.status.code(), Some(3));
+}
+
+#[test]
 fn u113_the_address_given_to_member_add_outlasts_a_wrong_configuration() {
     let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..ClusterOptions::default() });
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -100,7 +100,9 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
             match format {
                 Format::Json => output::json(&serde_json::json!({ "name": name, "voter": reply.voter })),
                 Format::Table => output::line(&match (replica, reply.voter) {
-                    (true, true) => format!("{name} is already a voter, and stays one"),
+                    (true, true) => format!(
+                        "{name} is already a voter, and stays one; to make it a replica, remove it, empty its data directory, and add it again"
+                    ),
                     (true, false) if reply.replica == Some(false) => {
                         format!("{name} is already a member, and becomes a voter once it has caught up")
                     }

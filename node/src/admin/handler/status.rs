@@ -11,6 +11,7 @@ use bindery_proto::admin::{
 };
 use bindery_raft::{MemberStatus, Network, Role};
 use futures_util::future::join_all;
+use tonic::Request;
 
 use super::health;
 use crate::admin::convert;
@@ -154,11 +155,24 @@ fn activity_of(activity: &activity::Activity) -> Activity {
 }
 
 /// Returns the status of the cluster, with health warnings.
-pub async fn cluster(shared: &Shared, request: StatusRequest) -> StatusReply {
-    let local = request.local;
-    let mut reply = gather(shared, request).await;
+pub async fn cluster(shared: &Shared, request: Request<StatusRequest>) -> StatusReply {
+    let (local, patience) = (request.get_ref().local, patience(&request));
+    let mut reply = gather_within(shared, request.into_inner(), patience).await;
     reply.warnings = health::warnings(health::of_status(&reply, local, now_s()));
     reply
+}
+
+/// Returns how long to wait for a member. If a silent one used up the caller's timeout, the caller
+/// would blame this node.
+pub fn patience<T>(request: &Request<T>) -> Duration {
+    let parse = |text: &str| {
+        let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+        let unit_ns =
+            [("n", 1), ("u", 1_000), ("m", 1_000_000), ("S", 1_000_000_000)].into_iter().find(|own| own.0 == unit)?.1;
+        Duration::from_nanos(unit_ns).checked_mul(digits.parse().ok()?)
+    };
+    let timeout = request.metadata().get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
+    timeout.map_or(REPORT_TIMEOUT, |timeout| REPORT_TIMEOUT.min(timeout / 4 * 3))
 }
 
 /// See [`clock::time_ahead`].
@@ -169,7 +183,12 @@ pub fn time_ahead(shared: &Shared) -> Option<Duration> {
 /// Returns the status of the cluster, without health warnings. Queries the other members unless
 /// `request.local` is set.
 pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
-    let reply = gather_once(shared, request).await;
+    gather_within(shared, request, REPORT_TIMEOUT).await
+}
+
+/// Works like [`gather`], but waits only for `patience` for each member.
+pub async fn gather_within(shared: &Shared, request: StatusRequest, patience: Duration) -> StatusReply {
+    let reply = gather_once(shared, request, patience).await;
     // The wait for a leader that has frozen outlasts the election of the next one.
     let has_new_leader = shared.parts.cluster.status().leader_name.is_some_and(|name| name != reply.leader);
     if health::leaders(&reply).len() > 1 {
@@ -177,10 +196,10 @@ pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
     } else if !has_new_leader {
         return reply;
     }
-    gather_once(shared, request).await
+    gather_once(shared, request, patience).await
 }
 
-async fn gather_once(shared: &Shared, request: StatusRequest) -> StatusReply {
+async fn gather_once(shared: &Shared, request: StatusRequest, patience: Duration) -> StatusReply {
     let StatusRequest { local, activity } = request;
     let status = shared.parts.cluster.status();
     let own = own(shared, activity);
@@ -188,8 +207,8 @@ async fn gather_once(shared: &Shared, request: StatusRequest) -> StatusReply {
     let (mut nodes, outsiders) = if local {
         (others.iter().map(|member| convert::member(member)).collect(), Vec::new())
     } else {
-        let reports = join_all(others.iter().map(|member| report(shared, member, &own.cluster_id, activity)));
-        tokio::join!(reports, outsiders(shared, &status.members))
+        let reports = join_all(others.iter().map(|member| report(shared, member, &own.cluster_id, activity, patience)));
+        tokio::join!(reports, outsiders(shared, &status.members, patience))
     };
     nodes.push(own);
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
@@ -210,14 +229,14 @@ async fn gather_once(shared: &Shared, request: StatusRequest) -> StatusReply {
 }
 
 /// Returns the reports of the configured peers that are not `members`, and have not been removed.
-async fn outsiders(shared: &Shared, members: &[MemberStatus]) -> Vec<NodeStatus> {
+async fn outsiders(shared: &Shared, members: &[MemberStatus], patience: Duration) -> Vec<NodeStatus> {
     let parts = &shared.parts;
     let is_known = |name: &str| {
         name == parts.config.name || members.iter().any(|own| own.name == name) || parts.cluster.has_removed(name)
     };
     let peers = parts.config.peers.iter().filter(|peer| !is_known(&peer.name));
     let reports = peers.map(|peer| async move {
-        let report = tokio::time::timeout(REPORT_TIMEOUT, ask(shared, &peer.address, false)).await;
+        let report = tokio::time::timeout(patience, ask(shared, &peer.address, false)).await;
         report.ok()?.ok().filter(|node| node.name == peer.name)
     });
     join_all(reports).await.into_iter().flatten().collect()
@@ -232,9 +251,15 @@ pub async fn ask(shared: &Shared, address: &str, activity: bool) -> Result<NodeS
 
 /// Asks a member for its status. The fields `voter`, `replica` and `matched` come from this node's
 /// Raft state, not from the member's reply.
-async fn report(shared: &Shared, member: &MemberStatus, cluster_id: &str, activity: bool) -> NodeStatus {
+async fn report(
+    shared: &Shared,
+    member: &MemberStatus,
+    cluster_id: &str,
+    activity: bool,
+    patience: Duration,
+) -> NodeStatus {
     let known = convert::member(member);
-    let trouble = match tokio::time::timeout(REPORT_TIMEOUT, ask(shared, &member.address, activity)).await {
+    let trouble = match tokio::time::timeout(patience, ask(shared, &member.address, activity)).await {
         // Older versions do not report a cluster ID.
         Ok(Ok(report)) if !report.cluster_id.is_empty() && report.cluster_id != cluster_id => {
             let (address, name, other) = (&member.address, report.name, report.cluster_id);
@@ -250,10 +275,10 @@ async fn report(shared: &Shared, member: &MemberStatus, cluster_id: &str, activi
             let trouble = format!("unreachable at {}: {why}", member.address);
             // The error does not tell if the other side has refused this node's certificate.
             let tls_fails = shared.parts.certificates.cluster.is_some()
-                && tokio::time::timeout(REPORT_TIMEOUT, speaks_tls(&member.address)).await.unwrap_or(false);
+                && tokio::time::timeout(patience, speaks_tls(&member.address)).await.unwrap_or(false);
             return NodeStatus { trouble, tls_fails, ..known };
         }
-        Err(_) => format!("no answer from {} within {} s", member.address, REPORT_TIMEOUT.as_secs()),
+        Err(_) => format!("no answer from {} within {} s", member.address, patience.as_secs_f32()),
     };
     NodeStatus { trouble, ..known }
 }
