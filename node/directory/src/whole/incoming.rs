@@ -112,7 +112,7 @@ impl Incoming {
         let given = add.attributes.iter().find(|own| is_uuid(own)).and_then(|own| own.values.first());
         let Some((given, kept)) = given.zip(self.kept.as_ref()) else { return Ok(false) };
         let view = (kept.newest)();
-        let holders = view.uuid_holders(given)?;
+        let holders = view.indexed_under(UUID, given)?;
         let Some(name) = Name::parse(&add.dn, &self.schema).ok().filter(|_| !holders.is_empty()) else {
             return Ok(false);
         };

@@ -1,4 +1,4 @@
-//! Finds entries by their `entryUUID`. A load keeps the UUIDs of its input, so two entries can
+//! Finds entries that share an identifier. A load keeps the UUIDs of its input, so two entries can
 //! have the same one, and sync replicas cannot tell those apart.
 
 use crate::error::DirectoryError;
@@ -12,17 +12,25 @@ use crate::state::view::ReadView;
 pub(super) const UUID: &str = "entryUUID";
 
 impl ReadView {
-    fn uuid_index(&self) -> Option<&Index> {
-        let index = self.indexes().find(self.schema().attribute_id(UUID.as_bytes())?)?;
+    fn equality_index(&self, attribute: &str) -> Option<&Index> {
+        let index = self.indexes().find(self.schema().attribute_id(attribute.as_bytes())?)?;
         index.ready.has(IndexTypes::EQUALITY).then_some(index)
     }
 
-    /// Returns the entries that the index lists for `uuid`, or none if there is no index.
-    pub(super) fn uuid_holders(&self, uuid: &[u8]) -> Result<IdSet, DirectoryError> {
-        let Some(index) = self.uuid_index() else { return Ok(IdSet::Empty) };
+    /// Returns whether the index of `attribute` lists another entry than `id` for `value`.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub fn has_other_holder(&self, attribute: &str, value: &[u8], id: u64) -> Result<bool, DirectoryError> {
+        self.indexed_under(attribute, value).map(|holders| holders.len() > u64::from(holders.contains(id)))
+    }
+
+    /// Returns the entries that the index lists for `value`, or none if there is no index.
+    pub(super) fn indexed_under(&self, attribute: &str, value: &[u8]) -> Result<IdSet, DirectoryError> {
+        let Some(index) = self.equality_index(attribute) else { return Ok(IdSet::Empty) };
         let mut key = None;
         if let Some(mut maker) = KeyMaker::new(index, IndexTypes::EQUALITY, self.schema()) {
-            maker.each_key(&[uuid], self.schema(), &mut |made| key = Some(made.to_vec()));
+            maker.each_key(&[value], self.schema(), &mut |made| key = Some(made.to_vec()));
         }
         Ok(key.map_or(Ok(IdSet::Empty), |key| posting::read(self.store(), index.tree, &key, 0))?)
     }
@@ -34,7 +42,7 @@ impl ReadView {
     /// Fails if the store cannot be read.
     pub fn shared_uuids(&self, most: usize) -> Result<Vec<Vec<String>>, DirectoryError> {
         let mut pairs = Vec::new();
-        let Some(index) = self.uuid_index() else { return Ok(pairs) };
+        let Some(index) = self.equality_index(UUID) else { return Ok(pairs) };
         posting::each_shared(self.store(), index.tree, Kind::Equality, |key| -> Result<bool, DirectoryError> {
             let ids = posting::read(self.store(), index.tree, key, 0)?;
             let names = ids.iter_from(0).take(2).map(|id| self.dn_of(id).map(Option::unwrap_or_default));

@@ -239,7 +239,7 @@ impl Checker {
         }
         let is_uuid = |line: &AttributeLine<'_>| line.description.eq_ignore_ascii_case(UUID);
         let Some(given) = lines.iter().find(|line| is_uuid(line)) else { return Ok(false) };
-        let is_taken = !view.uuid_holders(&given.value)?.is_empty()
+        let is_taken = !view.indexed_under(UUID, &given.value)?.is_empty()
             && Name::parse(dn, view.schema()).is_ok_and(|name| !skeleton.contains_key(&name.norm.key()));
         if is_taken {
             lines.retain(|line| !is_uuid(line));

@@ -11,6 +11,8 @@ use bindery_wire::oid::control::PERMISSIVE_MODIFY;
 
 /// Logins change this attribute too, and an LDIF usually leaves them out.
 const LOCKED_TIME: &str = "pwdAccountLockedTime";
+/// An LDIF may leave out an earlier change of this attribute.
+const RESET: &str = "pwdReset";
 const PASSWORD: &str = "userPassword";
 /// No password matches this value.
 const NO_PASSWORD: &[u8] = b"{CRYPT}!";
@@ -102,6 +104,7 @@ impl Ldif<'_> {
                 self.writer.end_record()?;
             }
             RecordKind::Modify => {
+                self.keep_restrictions(mark, &mut record);
                 let differences = self.take_writable(mark, &mut record);
                 self.modify(&title, &record.dn, &differences, action)?;
             }
@@ -111,6 +114,17 @@ impl Ldif<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The LDIF cannot change the password, so it must not lift the restrictions that go with it.
+    fn keep_restrictions(&mut self, mark: Mark, record: &mut ChangeRecord) {
+        if !record.differences.iter().any(|own| own.attribute == PASSWORD) {
+            return;
+        }
+        let lifts = |own: &mut Difference| own.added.is_empty() && [LOCKED_TIME, RESET].contains(&&*own.attribute);
+        for Difference { attribute, .. } in record.differences.extract_if(.., lifts).collect::<Vec<_>>() {
+            self.warn(mark, record, &format!("{attribute} stays, because the password does"));
+        }
     }
 
     /// Returns the differences that a client may write, and warns about those that lack values.
@@ -157,7 +171,7 @@ impl Ldif<'_> {
         }
         self.writer.attribute("changetype", b"modify")?;
         for Difference { attribute, removed, added, .. } in differences {
-            if action == Action::Repeat && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
+            if attribute == RESET || action == Action::Repeat && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
                 self.step("replace", attribute, added)?;
                 continue;
             }

@@ -1,13 +1,15 @@
 //! `History` and `Watch`: stream the recorded changes.
 //!
 //! `scan` reads the history in slices, `select` decides which changes the caller wants, and
-//! `message` and `ldif` describe them. `references` tells an LDIF what the server does by itself.
+//! `message` and `ldif` describe them. `references` tells an LDIF what the server does by itself,
+//! and `successors` where a name now belongs to another entry.
 
 mod ldif;
 mod message;
 mod references;
 mod scan;
 mod select;
+mod successors;
 
 use std::sync::Arc;
 

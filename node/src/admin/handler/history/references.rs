@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use bindery_directory::history::{ChangeRecord, RecordKind};
+use bindery_directory::history::{ChangeRecord, Difference, RecordKind};
+use bindery_directory::{DirectoryError, ReadView};
 use bindery_model::dn::NormDn;
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::Schema;
@@ -12,10 +13,14 @@ fn uid_key(value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
     MatchingRule::CaseIgnoreMatch.normalize(value, schema).ok()
 }
 
+fn uid_differences(record: &ChangeRecord) -> impl Iterator<Item = &Difference> {
+    record.differences.iter().filter(|own| own.attribute.split(';').next() == Some("uid"))
+}
+
 /// Returns what a reference to the added or deleted entry of `record` can hold.
 fn entry_keys(record: &ChangeRecord, schema: &Schema) -> Vec<Vec<u8>> {
-    let uids = record.differences.iter().filter(|own| own.attribute.split(';').next() == Some("uid"));
-    let uids = uids.flat_map(|own| own.removed.iter().chain(&own.added)).filter_map(|uid| uid_key(uid, schema));
+    let uids = uid_differences(record).flat_map(|own| own.removed.iter().chain(&own.added));
+    let uids = uids.filter_map(|uid| uid_key(uid, schema));
     uids.chain(NormDn::parse(&record.dn, schema).map(|name| name.key())).collect()
 }
 
@@ -50,23 +55,37 @@ impl Unmade {
 #[derive(Default)]
 pub struct Causes {
     indexes: BTreeSet<u64>,
-    /// Hashes of the DNs and uids of deleted entries, seeded with the log index. The index alone
-    /// is not enough, because one log entry can delete entries that are not selected.
-    deleted: BTreeSet<u64>,
+    /// Hashes of the DNs and uids whose references the server would not give back, seeded with the
+    /// log index. The index alone is not enough, because one log entry can delete entries that are
+    /// not selected.
+    lost: BTreeSet<u64>,
+    /// Likewise for the other uids that a rename has taken away. The server gives those back only
+    /// where it has put the new uid in their place.
+    renamed: BTreeSet<u64>,
 }
 
 impl Causes {
     pub fn count(&self) -> usize {
-        self.indexes.len() + self.deleted.len()
+        self.indexes.len() + self.lost.len() + self.renamed.len()
     }
 
-    pub fn note(&mut self, index: u64, record: &ChangeRecord, schema: &Schema) {
-        if matches!(record.kind(), RecordKind::Rename | RecordKind::Delete) {
-            self.indexes.insert(index);
+    pub fn note(&mut self, index: u64, record: &ChangeRecord, view: &ReadView) -> Result<(), DirectoryError> {
+        let (schema, hash) = (view.schema(), |key: Vec<u8>| xxh3_64_with_seed(&key, index));
+        match record.kind() {
+            RecordKind::Delete => self.lost.extend(entry_keys(record, schema).into_iter().map(hash)),
+            RecordKind::Rename => {
+                // The groups would stay with another entry that has the new uid.
+                let mut is_shared = false;
+                for uid in uid_differences(record).flat_map(|own| &own.added) {
+                    is_shared |= view.has_other_holder("uid", uid, record.entry_id)?;
+                }
+                let old = uid_differences(record).flat_map(|own| &own.removed).filter_map(|uid| uid_key(uid, schema));
+                if is_shared { &mut self.lost } else { &mut self.renamed }.extend(old.map(hash));
+            }
+            _ => return Ok(()),
         }
-        if record.kind() == RecordKind::Delete {
-            self.deleted.extend(entry_keys(record, schema).iter().map(|key| xxh3_64_with_seed(key, index)));
-        }
+        self.indexes.insert(index);
+        Ok(())
     }
 
     /// Returns whether a selected log entry caused `reference`.
@@ -74,11 +93,14 @@ impl Causes {
         self.indexes.contains(&reference.caused_by)
     }
 
-    /// Returns whether `reference` removed the name of an entry whose deletion is selected.
-    pub fn include_deletion_for(&self, reference: &ChangeRecord, schema: &Schema) -> bool {
-        let removed = reference.differences.iter().flat_map(|own| &own.removed);
-        let mut removed = removed.flat_map(|value| reference_keys(value, schema));
-        self.explain(reference)
-            && removed.any(|key| self.deleted.contains(&xxh3_64_with_seed(&key, reference.caused_by)))
+    /// Returns whether `reference` removed a value because of a selected change, and the revert of
+    /// that change would not give it back.
+    pub fn have_lost(&self, reference: &ChangeRecord, schema: &Schema) -> bool {
+        let is_lost = |Difference { removed, added, .. }: &Difference| {
+            let keys = removed.iter().flat_map(|value| reference_keys(value, schema));
+            keys.map(|key| xxh3_64_with_seed(&key, reference.caused_by))
+                .any(|hash| self.lost.contains(&hash) || added.len() < removed.len() && self.renamed.contains(&hash))
+        };
+        self.explain(reference) && reference.differences.iter().any(is_lost)
     }
 }

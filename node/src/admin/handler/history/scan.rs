@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use bindery_directory::history::{Cause, ChangeRecord, Mark, Position};
+use bindery_directory::history::{Cause, ChangeRecord, Mark, Position, RecordKind};
 use bindery_directory::{HistoryExtent, ReadView};
 use bindery_proto::admin::{HistoryLdif, HistoryReply};
 use tonic::Status;
@@ -11,6 +11,7 @@ use super::ldif::Ldif;
 use super::message;
 use super::references::{Causes, Unmade};
 use super::select::Selector;
+use super::successors::Displaced;
 
 /// A slice ends after this time, so that it releases its view and other readers get their turn.
 const SLICE_TIME: Duration = Duration::from_millis(20);
@@ -83,6 +84,7 @@ pub struct Scan {
     /// The position before each change that is still to be reverted.
     to_revert: Vec<Position>,
     unmade: Unmade,
+    displaced: Displaced,
     /// Goes out with the next slice.
     pub warning: Option<String>,
 }
@@ -110,6 +112,7 @@ impl Scan {
             causes: Causes::default(),
             to_revert: Vec::new(),
             unmade: Unmade::default(),
+            displaced: Displaced::default(),
             warning: None,
         }
     }
@@ -199,7 +202,7 @@ impl Scan {
     }
 
     /// The server updates references again when the LDIF renames or deletes an entry. So the LDIF
-    /// touches them only to give back what a deletion has removed.
+    /// touches them only to give back what the server would not.
     fn select_for_ldif(
         &mut self,
         view: &ReadView,
@@ -212,7 +215,7 @@ impl Scan {
         if record.cause() == Cause::Reference {
             // A restored directory finishes the updates that were under way at its backup.
             let is_made_anyway = !reverts && self.known.is_some_and(|known| record.caused_by <= known.index);
-            if reverts && self.causes.include_deletion_for(&record, view.schema()) {
+            if reverts && self.causes.have_lost(&record, view.schema()) {
                 self.to_revert.push(self.after);
             } else if is_selected && !is_made_anyway && !self.causes.explain(&record) {
                 out.bytes += message::size(&record);
@@ -221,7 +224,7 @@ impl Scan {
                 out.ldif.warn(mark, &record, &why);
             }
         } else if is_selected {
-            self.causes.note(mark.index, &record, view.schema());
+            self.causes.note(mark.index, &record, view).map_err(failed)?;
             if reverts {
                 if view.is_repairing(mark.index) {
                     let why = format!("the references of change {} are still being updated; try again", mark.index);
@@ -248,6 +251,14 @@ impl Scan {
         let next = view.next_change(before).map_err(failed)?;
         let (position, record) = next.filter(|_| before >= floor).ok_or_else(overtaken)?;
         out.bytes += message::size(&record);
+        if self.displaced.finds_successor(&record, view).map_err(failed)? {
+            let effect = match record.kind() {
+                RecordKind::Delete => "so the add fails, but that entry gets the references",
+                _ => "and the LDIF changes that one",
+            };
+            let what = format!("an entry with another entryUUID has this name now, {effect}");
+            out.ldif.warn(position.mark, &record, &what);
+        }
         self.unmade.note(&record, view.schema());
         let is_permissive = self.unmade.is_named_by(&record, view.schema());
         out.ldif.revert(position.mark, record, is_permissive).map_err(failed)?;

@@ -1,14 +1,14 @@
 //! `bindery history` and `bindery watch`.
 
+mod ldif;
+
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use bindery_proto::admin::{HistoryLdif, HistoryRequest};
-use bindery_tests::client::{Client, search};
+use bindery_tests::client::Client;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
-use bindery_tests::support::{admin_client, as_admin, dn, loaded, people, set_policy, single};
 use bindery_wire::request::ChangeOperation::Replace;
 use serde_json::{Value, json};
 
@@ -27,13 +27,6 @@ fn start(nodes: usize) -> (ProcessCluster, Client) {
         client.add_person(PEOPLE, uid).unwrap().ok();
     }
     (cluster, client)
-}
-
-fn add_group(client: &mut Client, name: &str, members: &[&str]) {
-    client
-        .add(&format!("cn={name},{SUFFIX}"), &[("objectClass", &["groupOfNames"]), ("member", members)])
-        .unwrap()
-        .ok();
 }
 
 fn history(node: &Node, arguments: &[&str]) -> Vec<Value> {
@@ -61,26 +54,6 @@ fn file(node: &Node, name: &str, content: &str) -> String {
     let path = node.directory.join(name);
     std::fs::write(&path, content).unwrap();
     path.to_str().unwrap().to_owned()
-}
-
-fn ldapmodify(node: &Node, ldif: &str) {
-    let output = Command::new("ldapmodify")
-        .args(["-x", "-H", &node.url(), "-D", ADMIN_DN, "-w", ADMIN_PASSWORD, "-f", &file(node, "changes.ldif", ldif)])
-        .output()
-        .expect("ldapmodify is installed (Debian: ldap-utils)");
-    assert!(output.status.success(), "{}\n{ldif}", String::from_utf8_lossy(&output.stderr));
-}
-
-/// Returns every value of every user attribute, sorted.
-fn content(client: &mut Client) -> Vec<String> {
-    let mut lines = Vec::new();
-    for entry in client.search(&search(SUFFIX, "(objectClass=*)")).unwrap().ok().entries {
-        for (name, values) in &entry.attributes {
-            lines.extend(values.iter().map(|value| format!("{} {name}: {}", entry.dn, value.escape_ascii())));
-        }
-    }
-    lines.sort();
-    lines
 }
 
 #[test]
@@ -135,159 +108,6 @@ fn administration_names_its_caller_and_passwords_stay_secret() {
     let secret = json!({ "name": "userPassword", "removed": [], "added": [], "secret": true, "too_large": false });
     assert!(change["attributes"].as_array().unwrap().contains(&secret), "{change}");
     assert!(stderr(node, &["history", ADA, "--ldif", "revert"], 0).contains("userPassword is left out"));
-}
-
-#[test]
-fn ldif_reverts_and_repeats_every_kind_of_change() {
-    let (cluster, mut client) = start(1);
-    let node = &cluster.nodes[0];
-    add_group(&mut client, "both", &[ADA, BOB]);
-    add_group(&mut client, "alone", &[BOB]);
-    let before = content(&mut client);
-    ldapmodify(node, &format!("dn: {BOB}\nchangetype: modify\nadd: jpegPhoto\njpegPhoto:: /9j/AAo=\n"));
-    let first = history(node, &[BOB]).pop().unwrap();
-    assert_eq!(first["attributes"][0]["added"], json!([{ "base64": "/9j/AAo=" }]));
-    client.modify(ADA, &[(Replace, "sn", &["Löwe", "King"])]).unwrap().ok();
-    client.modify_dn(ADA, "uid=eve", true, Some(SUFFIX)).unwrap().ok();
-    // The entry already has one of the two values, and must keep it after the revert.
-    client.modify_dn(&format!("uid=eve,{SUFFIX}"), "cn=ada+title=new", false, None).unwrap().ok();
-    client.delete(BOB).unwrap().ok();
-    client.add_person(PEOPLE, "cy").unwrap().ok();
-    let after = content(&mut client);
-    let [revert, repeat] = ["revert", "repeat"]
-        .map(|action| node.admin_ok(&["history", "--since", text(&first, "time"), "--ldif", action]));
-    ldapmodify(node, &revert);
-    assert_eq!(content(&mut client), before);
-    ldapmodify(node, &repeat);
-    assert_eq!(content(&mut client), after);
-}
-
-#[test]
-fn the_changes_since_a_backup_complete_its_restore() {
-    let (cluster, mut client) = start(1);
-    let node = &cluster.nodes[0];
-    // Repeating these would cost Bob his password.
-    client.delete(BOB).unwrap().ok();
-    client.add_person(PEOPLE, "bob").unwrap().ok();
-    let backup = file(node, "directory.bindery", "");
-    node.admin_ok(&["backup", &backup]);
-    let since = ["history", "--since-backup", &backup];
-    assert!(stderr(node, &since, 0).contains("no recorded change matches"));
-    client.modify_dn(ADA, "uid=eve", true, None).unwrap().ok();
-    add_group(&mut client, "later", &[BOB]);
-    assert_eq!(kinds(node, &since[1..]), "rename add");
-    assert_eq!(kinds(node, &["--since-backup", &backup, PEOPLE, "--subtree"]), "rename");
-
-    let mut new = ProcessCluster::prepare(single());
-    let config = new.nodes[0].directory.join("bindery.toml");
-    assert!(Command::new(binary()).args(["restore", &backup, "--config"]).arg(config).status().unwrap().success());
-    new.nodes[0].start();
-    new.wait_ready(PATIENCE);
-    ldapmodify(&new.nodes[0], &node.admin_ok(&[&since[..], &["--ldif", "repeat"]].concat()));
-    assert_eq!(content(&mut Client::admin(new.nodes[0].ldap).unwrap()), content(&mut client));
-
-    // The two histories have parted, although their log indexes overlap.
-    let foreign = file(node, "foreign.bindery", "");
-    new.nodes[0].admin_ok(&["backup", &foreign]);
-    assert!(stderr(node, &["history", "--since-backup", &foreign], 1).contains("from another directory"));
-    let released = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/groups/released.backup.gz");
-    assert!(stderr(node, &["history", "--since-backup", released], 1).contains("has no history"));
-    node.admin_ok(&["config", "set", "history.mib", "1"]);
-    for digit in 0..10 {
-        client.modify(BOB, &[(Replace, "description", &[&digit.to_string().repeat(100_000)])]).unwrap().ok();
-    }
-    assert!(stderr(node, &since, 1).contains("no longer reaches this backup"));
-}
-
-/// A backup can fall between a deletion and the updates of its references.
-#[tokio::test]
-async fn a_repeat_warns_about_references_only_if_the_caller_lacks_their_cause() {
-    let (cluster, mut client) = start(1);
-    let node = &cluster.nodes[0];
-    add_group(&mut client, "staff", &[ADA, BOB]);
-    client.delete(ADA).unwrap().ok();
-    let of_group = ["history", &format!("cn=staff,{SUFFIX}"), "--ldif", "repeat"];
-    assert!(stderr(node, &of_group, 0).contains("left out, because it follows from change"));
-
-    let after = Some(text(&history(node, &[ADA]).pop().unwrap(), "cookie").to_owned());
-    let mut admin = admin_client(node).await;
-    for (ldif, changes) in [(HistoryLdif::Unspecified, 1), (HistoryLdif::Repeat, 0)] {
-        let request = HistoryRequest { after: after.clone(), ldif: ldif.into(), ..HistoryRequest::default() };
-        let (mut replies, mut seen) = (admin.history(as_admin(request)).await.unwrap().into_inner(), 0);
-        while let Some(reply) = replies.message().await.unwrap() {
-            assert!(reply.warnings.is_empty() && reply.ldif.is_empty(), "{reply:?}");
-            seen += reply.changes.len();
-        }
-        assert_eq!(seen, changes);
-    }
-}
-
-#[test]
-fn a_repeat_locks_an_account_although_it_leaves_out_the_lockout_before() {
-    let cluster = loaded(single(), &people(1));
-    let (node, user) = (&cluster.nodes[0], dn("u0"));
-    set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 1\n");
-    let bind = |password| Client::connect(node.ldap).unwrap().bind(&user, password).unwrap().code;
-    assert_eq!([bind("wrong"), bind("secret")], [49, 49]);
-    node.admin_ok(&["account", "lock", &user]);
-    let index = history(node, &[&user]).pop().unwrap()["index"].to_string();
-    let repeat = node.admin_ok(&["history", "--change", &index, "--ldif", "repeat"]);
-    // A backup from before the lockout has this state.
-    node.admin_ok(&["account", "unlock", &user]);
-    assert_eq!(bind("secret"), 0);
-    ldapmodify(node, &repeat);
-    assert_eq!(bind("secret"), 49);
-}
-
-#[test]
-fn an_account_that_requires_a_password_comes_back_with_an_unusable_one() {
-    let (cluster, mut client) = start(1);
-    let (node, service) = (&cluster.nodes[0], format!("cn=service,{SUFFIX}"));
-    let classes = ["organizationalRole", "simpleSecurityObject"];
-    client.add(&service, &[("objectClass", &classes), ("userPassword", &["its-password"])]).unwrap().ok();
-    client.delete(&service).unwrap().ok();
-    let index = history(node, &[&service]).pop().unwrap()["index"].to_string();
-    ldapmodify(node, &node.admin_ok(&["history", "--change", &index, "--ldif", "revert"]));
-    assert_eq!(kinds(node, &[&service]), "add delete add");
-    for password in ["its-password", "{CRYPT}!", "!"] {
-        assert_eq!(client.bind(&service, password).unwrap().code, 49);
-    }
-}
-
-#[test]
-fn reverting_a_deletion_gives_back_memberships_that_later_steps_removed() {
-    let (cluster, mut client) = start(1);
-    let node = &cluster.nodes[0];
-    for number in 0..200 {
-        add_group(&mut client, &format!("g{number}"), &[ADA, BOB]);
-    }
-    let posix: &[(&str, &[&str])] = &[("objectClass", &["posixGroup"]), ("gidNumber", &["7"]), ("memberUid", &["ada"])];
-    client.add(&format!("cn=posix,{SUFFIX}"), posix).unwrap().ok();
-    let before = content(&mut client);
-    client.delete(ADA).unwrap().ok();
-    let index = history(node, &[ADA]).pop().unwrap()["index"].to_string();
-    let changes = history(node, &["--change", &index]);
-    assert_eq!(changes.len(), 202);
-    assert_ne!(changes[0]["index"], changes[201]["index"]);
-    ldapmodify(node, &node.admin_ok(&["history", ADA, "--change", &index, "--ldif", "revert"]));
-    assert_eq!(content(&mut client), before);
-}
-
-#[test]
-fn a_revert_allows_for_members_that_were_listed_before_they_existed() {
-    let (cluster, mut client) = start(1);
-    let (node, eve) = (&cluster.nodes[0], format!("uid=eve,{PEOPLE}"));
-    add_group(&mut client, "staff", &[ADA, BOB]);
-    let before = content(&mut client);
-    let staff = format!("cn=staff,{SUFFIX}");
-    client.modify(&staff, &[(Replace, "member", &[ADA, &eve])]).unwrap().ok();
-    client.add_person(PEOPLE, "eve").unwrap().ok();
-    client.modify(ADA, &[(Replace, "description", &[&eve])]).unwrap().ok();
-    let since = history(node, &[&staff]).pop().unwrap();
-    let ldif = node.admin_ok(&["history", "--since", text(&since, "time"), "--ldif", "revert"]);
-    assert_eq!(ldif.matches("\ncontrol: ").count(), 1, "{ldif}");
-    ldapmodify(node, &ldif);
-    assert_eq!(content(&mut client), before);
 }
 
 #[test]
