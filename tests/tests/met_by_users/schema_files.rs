@@ -2,7 +2,9 @@
 
 use std::process::Output;
 
+use bindery_tests::client::Client;
 use bindery_tests::process::{Node, ProcessCluster, SUFFIX};
+use bindery_wire::request::ChangeOperation;
 
 use crate::support::*;
 
@@ -89,6 +91,17 @@ fn u22_narrower_definitions_are_present_and_conflicts_name_the_next_step() {
     ["own.schema: line 2: ", "schema has ( 1.2.3.1", "file has ( 1.2.3.9"]
         .iter()
         .for_each(|part| fails(&renumbered, part));
+}
+
+#[test]
+fn a_replacement_leaves_the_attributes_of_the_server_alone() {
+    let cluster = loaded(single(), TOP);
+    let node = &cluster.nodes[0];
+    let writable = "attributetype ( 1.3.6.1.1.16.4 NAME 'entryUUID' EQUALITY UUIDMatch ORDERING UUIDOrderingMatch \
+                    SYNTAX 1.3.6.1.1.16.1 USAGE directoryOperation )";
+    succeeds(&schema(node, "replace", writable), "1 already present");
+    let change = (ChangeOperation::Add, "entryUUID", &["14745556-4ca4-4a86-9340-214367414e23"][..]);
+    Client::admin(node.ldap).unwrap().modify(SUFFIX, &[change]).unwrap().is(19);
 }
 
 #[test]

@@ -196,7 +196,9 @@ impl Merge {
     }
 
     fn reconcile(&mut self, def: &Def, existing: &Known, mode: MergeMode) -> Decision {
-        if mode == MergeMode::Replace && existing.oid.eq_ignore_ascii_case(def.oid()) {
+        // The server relies on the definitions of the attributes that it maintains.
+        let is_servers = self.shipped.attribute(&existing.oid).is_some_and(|own| own.no_user_modification);
+        if mode == MergeMode::Replace && existing.oid.eq_ignore_ascii_case(def.oid()) && !is_servers {
             self.put(def, existing.id)?;
             return Ok((Verdict::Replaced, None));
         }
