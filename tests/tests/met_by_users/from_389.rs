@@ -4,14 +4,17 @@ use bindery_tests::process::{Node, ProcessCluster, SUFFIX};
 
 use crate::support::*;
 
-const ATTRIBUTES: [&str; 6] = [
+const ATTRIBUTES: [&str; 7] = [
     "nsUniqueId",
     "passwordHistory",
     "accountUnlockTime",
     "passwordExpirationTime",
     "nsRoleDN",
+    "passwordRetryCount",
     "accountInactivityLimit",
 ];
+
+const CLASSES: &str = "objectClass: device\nobjectClass: extensibleObject\n";
 
 fn with_schema() -> ProcessCluster {
     let cluster = ProcessCluster::start(single());
@@ -23,7 +26,7 @@ fn with_schema() -> ProcessCluster {
 }
 
 fn mirror(node: &Node, lines: &str) -> String {
-    let ldif = format!("{TOP}dn: cn=a,{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\n{lines}\n");
+    let ldif = format!("{TOP}dn: cn=a,{SUFFIX}\n{CLASSES}{lines}\n");
     text(&node.admin(&["load", "--mirror", &file(node, "export.ldif", ldif)]))
 }
 
@@ -31,15 +34,24 @@ fn mirror(node: &Node, lines: &str) -> String {
 fn a_load_names_what_389_has_barred_or_hidden() {
     let cluster = with_schema();
     let node = &cluster.nodes[0];
-    let harmless = "keepalivetimestamp: 1\naccountUnlockTime: 20200101000000Z\npasswordExpirationTime: 29000101000000Z";
-    let report = mirror(node, harmless);
-    assert!(!report.contains("warning") && found(node, "(keepalivetimestamp=1)") == Some(1), "{report}");
+    for harmless in [
+        "accountUnlockTime: 20200101000000Z\npasswordRetryCount: 3\npasswordExpirationTime: 29000101000000Z",
+        "accountUnlockTime: 19700101000000Z\npasswordRetryCount: 0\npasswordExpirationTime: 19700101000000Z",
+        &format!("\ndn: cn=nsDisabledRole,{SUFFIX}\n{CLASSES}nsRoleDN: cn=nsManagedDisabledRole,dc=x"),
+        "pwdPolicySubentry: cn=a,cn=nsPwPolicyContainer,dc=x\nkeepalivetimestamp: 1",
+    ] {
+        let report = mirror(node, harmless);
+        assert!(!report.contains("warning") && !report.contains("nothing was changed"), "{report}");
+    }
+    assert_eq!(found(node, "(keepalivetimestamp=1)"), Some(1));
     for (lines, warning) in [
-        ("accountUnlockTime: 19700101000000Z", "permanent lockouts (1, first in line"),
-        ("passwordExpirationTime: 20200101000000Z", "expired passwords"),
-        ("nsRoleDN: cn=nsmanageddisabledrole,dc=x", "a role disables"),
+        ("accountUnlockTime: 19700101000000Z\npasswordRetryCount: 3", "lockouts (1, first in line"),
+        ("accountUnlockTime: 29000101000000Z\npasswordRetryCount: 3", "lockouts"),
+        ("passwordExpirationTime: 20200101000000Z", "expiry time"),
+        ("nsRoleDN: cn=nsmanageddisabledrole,dc=x", "locked roles"),
+        (&format!("\ndn: cn=nsDisabledRole,{SUFFIX}\n{CLASSES}nsRoleDN: cn=r,dc=x"), "locked roles"),
         ("accountInactivityLimit: 5", "inactivity limits"),
-        ("pwdPolicySubentry: cn=a,cn=nsPwPolicyContainer,dc=x", "their own password policy"),
+        ("pwdPolicySubentry: cn=a,cn=nsPwPolicyContainer,dc=x\nuserPassword: {CRYPT}!", "their own password policy"),
         ("description;vucsn-677c: x", "without -r"),
         ("\ndn: nsuniqueid=1+cn=a,dc=x\nobjectClass: device", "replication conflicts"),
         ("passwordHistory: 20200101000000Z{SSHA}x", "read the password hashes in passwordHistory"),

@@ -25,15 +25,8 @@ pub const PASSWORD_ATTRIBUTES: [&str; 13] = [
 
 /// The secrets in the schemas of Heimdal, FreeIPA and 389 Directory Server. The presets do not
 /// hide them, because a rule can name only what the schema defines.
-pub(crate) const FOREIGN_SECRETS: [&str; 7] = [
-    "krb5Key",
-    "ipaNTHash",
-    "passwordHistory",
-    "ntUserPassword",
-    "ntUserNtPassword",
-    "netscapeReversiblePassword",
-    "nsSymmetricKey",
-];
+pub(crate) const FOREIGN_SECRETS: [&str; 6] =
+    ["krb5Key", "ipaNTHash", "passwordHistory", "ntUserNtPassword", "netscapeReversiblePassword", "nsSymmetricKey"];
 
 /// Users may write this many of the leading [`PASSWORD_ATTRIBUTES`] in their own entry.
 const OWN_PASSWORDS: usize = 5;

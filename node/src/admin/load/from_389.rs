@@ -3,7 +3,7 @@
 use bindery_model::ldif::AttributeLine;
 use bindery_model::syntax::generalized_time_us;
 
-/// How 389 marks a lockout that does not end.
+/// How 389 marks a lockout that does not end, or a password that must be changed.
 const NEVER: &[u8] = b"19700101000000Z";
 /// The options in which `db2ldif -r` keeps the state of replication.
 const STATE_OPTIONS: [&str; 5] = ["vucsn-", "vdcsn-", "mdcsn-", "adcsn-", "deleted"];
@@ -20,43 +20,55 @@ pub enum Peculiarity {
     OwnPolicy,
 }
 
-impl Peculiarity {
-    pub fn of_dn(dn: &str) -> Option<Peculiarity> {
-        dn.get(.."nsUniqueId=".len())?.eq_ignore_ascii_case("nsUniqueId=").then_some(Peculiarity::Conflict)
-    }
+fn has(text: &[u8], part: &str) -> bool {
+    text.windows(part.len()).any(|own| own.eq_ignore_ascii_case(part.as_bytes()))
+}
 
+impl Peculiarity {
     /// Takes an attribute option in lower case.
     pub fn of_option(option: &str) -> Option<Peculiarity> {
         STATE_OPTIONS.iter().any(|own| option.starts_with(own)).then_some(Peculiarity::ReplicationState)
     }
 
-    pub fn of_line(line: &AttributeLine<'_>, now_us: i64) -> Option<Peculiarity> {
-        let (is, value) = (|name: &str| line.description.eq_ignore_ascii_case(name), &*line.value);
-        let has = |part: &[u8]| value.windows(part.len()).any(|own| own.eq_ignore_ascii_case(part));
-        Some(match () {
-            () if is("accountUnlockTime") && value == NEVER => Peculiarity::LockedOut,
-            () if is("passwordExpirationTime") && generalized_time_us(value).ok()? < now_us => Peculiarity::Expired,
-            () if is("nsRoleDN") && has(b"nsManagedDisabledRole") => Peculiarity::DisabledByRole,
-            () if is("accountInactivityLimit") => Peculiarity::InactivityLimit,
-            () if is("pwdPolicySubentry") && has(b"nsPwPolicy") => Peculiarity::OwnPolicy,
-            () => return None,
-        })
+    /// Returns what may bar the account in an entry, or exempts it from the default policy.
+    pub fn of_entry(dn: &str, lines: &[AttributeLine<'_>], now_us: i64) -> impl Iterator<Item = Peculiarity> {
+        let any = |name: &str, holds: &dyn Fn(&[u8]) -> bool| {
+            lines.iter().any(|line| line.description.eq_ignore_ascii_case(name) && holds(&line.value))
+        };
+        let is_past = |value: &[u8]| value != NEVER && generalized_time_us(value).is_ok_and(|time| time < now_us);
+        let is_managed = |role: &[u8]| has(role, "cn=nsManagedDisabledRole,");
+        // This role always nests the managed one, and any other that has been locked.
+        let lists_locked_roles = has(dn.as_bytes(), "cn=nsDisabledRole,");
+        let found = [
+            (Peculiarity::Conflict, has(dn.as_bytes(), "nsUniqueId=")),
+            // An unlock resets only the count.
+            (
+                Peculiarity::LockedOut,
+                any("accountUnlockTime", &|time| !is_past(time)) && any("passwordRetryCount", &|count| count != b"0"),
+            ),
+            (Peculiarity::Expired, any("passwordExpirationTime", &is_past)),
+            (Peculiarity::DisabledByRole, any("nsRoleDN", &|role| is_managed(role) != lists_locked_roles)),
+            (Peculiarity::InactivityLimit, any("accountInactivityLimit", &|_| true)),
+            (
+                Peculiarity::OwnPolicy,
+                any("pwdPolicySubentry", &|policy| has(policy, "nsPwPolicy")) && any("userPassword", &|_| true),
+            ),
+        ];
+        found.into_iter().filter_map(|(peculiarity, is_found)| is_found.then_some(peculiarity))
     }
 
     /// Returns what has been found, and what to do about it.
     pub fn explain(self) -> (&'static str, &'static str) {
-        const LOCK: &str = "such accounts can log in here, so bar them with \"bindery account lock\"";
+        const LOCK: &str = "these accounts can log in here; if they must not, use \"bindery account lock\"";
         match self {
             Peculiarity::ReplicationState => ("replication state", "export again without -r"),
             Peculiarity::Conflict => (
                 "replication conflicts or tombstones",
                 "resolve them with \"dsconf repl-conflict\", and export without -r",
             ),
-            Peculiarity::LockedOut => ("permanent lockouts", LOCK),
-            Peculiarity::Expired => {
-                ("expired passwords", "they work here, so set new ones or use \"bindery account lock\"")
-            }
-            Peculiarity::DisabledByRole => ("accounts that a role disables", LOCK),
+            Peculiarity::LockedOut => ("possible lockouts", LOCK),
+            Peculiarity::Expired => ("passwords past their expiry time", LOCK),
+            Peculiarity::DisabledByRole => ("locked roles or their members", LOCK),
             Peculiarity::InactivityLimit => ("inactivity limits", "they have no effect; see pwdMaxIdle"),
             Peculiarity::OwnPolicy => (
                 "accounts with their own password policy",

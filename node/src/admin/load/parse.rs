@@ -124,9 +124,8 @@ impl<'a> Interpreter<'a> {
         }
         lines.retain(|line| !line.value.is_empty() || self.keeps_empty(line));
         if let Some(now_us) = self.from_389_at_us {
-            let found = lines.iter().filter_map(|line| Some((Peculiarity::of_line(line, now_us)?, line.line)));
-            for (peculiarity, line) in found.chain(Peculiarity::of_dn(&dn).map(|own| (own, first_line))) {
-                self.counters.remarks.add(Remark::From389(peculiarity), line);
+            for peculiarity in Peculiarity::of_entry(&dn, &lines, now_us) {
+                self.counters.remarks.add(Remark::From389(peculiarity), first_line);
             }
         }
         let mut clear = Vec::new();
