@@ -419,7 +419,7 @@ impl admin_server::Admin for AdminService {
         let status = status::gather_within(
             &self.shared,
             StatusRequest { local: false, activity: true },
-            status::patience(&request),
+            status::timeout_of(&request),
         )
         .await;
         let mut findings = health::of_status(&status, false, now_s());

@@ -215,7 +215,7 @@ impl Connection {
                 peer: self.link.peer,
                 who: &self.identity,
                 proxy: self.authenticated(),
-                external: is_external.then(|| self.link.external_name()).flatten().map(|name| name.to_string()),
+                external: is_external.then(|| self.link.external_name()).flatten().map(|name| view.normal_name(&name)),
                 session: &self.session,
                 operation,
                 what: what(view.schema()),

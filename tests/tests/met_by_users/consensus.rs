@@ -113,12 +113,12 @@ fn a_leader_without_a_quorum_says_so_and_stops_without_a_handover() {
 fn a_short_timeout_blames_the_frozen_node() {
     let cluster = ProcessCluster::three();
     let leader = cluster.leader();
-    let frozen = &cluster.nodes[(leader + 1) % 3];
+    let (frozen, asked) = (&cluster.nodes[leader], &cluster.nodes[(leader + 1) % 3]);
     signal(frozen.pid(), Signal::STOP);
+    // The election falls into the first wait, and there is no time for a second one.
+    has(&asked.admin_ok(&["status", "--timeout", "4"]), "2 of 3 nodes");
     // A busy machine may need more than the remaining half second.
-    eventually(&cluster.nodes[leader], |node| {
-        text(&node.admin(&["status", "--timeout", "2"])).contains("2 of 3 nodes")
-    });
+    eventually(asked, |node| text(&node.admin(&["status", "--timeout", "2"])).contains("2 of 3 nodes"));
     signal(frozen.pid(), Signal::CONT);
 }
 

@@ -61,6 +61,11 @@ impl ReadView {
         }
     }
 
+    /// Returns `name` as the patterns of `authz.regexp` see it.
+    pub fn normal_name(&self, name: &Dn) -> String {
+        normal_name(name, self.schema())
+    }
+
     /// Returns the DN that `authz.regexp` maps `name` to, or `name` itself if it maps to none.
     ///
     /// # Errors

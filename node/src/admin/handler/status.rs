@@ -1,7 +1,7 @@
 //! `GetStatus`: combines this node's status with the reports of the other members.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bindery_ctl::tls::speaks_tls;
 use bindery_directory::command::FEATURE_LEVEL;
@@ -156,15 +156,14 @@ fn activity_of(activity: &activity::Activity) -> Activity {
 
 /// Returns the status of the cluster, with health warnings.
 pub async fn cluster(shared: &Shared, request: Request<StatusRequest>) -> StatusReply {
-    let (local, patience) = (request.get_ref().local, patience(&request));
-    let mut reply = gather_within(shared, request.into_inner(), patience).await;
+    let (local, timeout) = (request.get_ref().local, timeout_of(&request));
+    let mut reply = gather_within(shared, request.into_inner(), timeout).await;
     reply.warnings = health::warnings(health::of_status(&reply, local, now_s()));
     reply
 }
 
-/// Returns how long to wait for a member. If a silent one used up the caller's timeout, the caller
-/// would blame this node.
-pub fn patience<T>(request: &Request<T>) -> Duration {
+/// Returns how long the caller waits for the reply.
+pub fn timeout_of<T>(request: &Request<T>) -> Duration {
     let parse = |text: &str| {
         let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
         let unit_ns =
@@ -172,7 +171,7 @@ pub fn patience<T>(request: &Request<T>) -> Duration {
         Duration::from_nanos(unit_ns).checked_mul(digits.parse().ok()?)
     };
     let timeout = request.metadata().get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
-    timeout.map_or(REPORT_TIMEOUT, |timeout| REPORT_TIMEOUT.min(timeout / 4 * 3))
+    timeout.unwrap_or(Duration::MAX)
 }
 
 /// See [`clock::time_ahead`].
@@ -183,12 +182,17 @@ pub fn time_ahead(shared: &Shared) -> Option<Duration> {
 /// Returns the status of the cluster, without health warnings. Queries the other members unless
 /// `request.local` is set.
 pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
-    gather_within(shared, request, REPORT_TIMEOUT).await
+    gather_within(shared, request, Duration::MAX).await
 }
 
-/// Works like [`gather`], but waits only for `patience` for each member.
-pub async fn gather_within(shared: &Shared, request: StatusRequest, patience: Duration) -> StatusReply {
+/// Works like [`gather`], but ends before `timeout`. If a silent member used it up, the caller
+/// would blame this node.
+pub async fn gather_within(shared: &Shared, request: StatusRequest, timeout: Duration) -> StatusReply {
+    let (began, patience) = (Instant::now(), REPORT_TIMEOUT.min(timeout / 4 * 3));
     let reply = gather_once(shared, request, patience).await;
+    if began.elapsed() + HANDOVER_WAIT + patience >= timeout {
+        return reply;
+    }
     // The wait for a leader that has frozen outlasts the election of the next one.
     let has_new_leader = shared.parts.cluster.status().leader_name.is_some_and(|name| name != reply.leader);
     if health::leaders(&reply).len() > 1 {

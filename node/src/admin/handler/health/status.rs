@@ -63,25 +63,26 @@ fn leader(status: &StatusReply) -> HealthFinding {
         return ok("leader", "", format!("{} leads in term {}", status.leader, status.term));
     }
     // No leader calls a node that it has not admitted.
-    let is_member = !status.cluster_id.is_empty();
+    if status.cluster_id.is_empty() {
+        let what = "this node is not a member yet, so it cannot serve".to_owned();
+        let remedy = "its log says what it waits for; ask another node about the cluster";
+        return finding("leader", "", HealthLevel::Critical, what, remedy);
+    }
     if let [leader] = leaders(status)[..]
         && leader != status.answered_by
-        && is_member
     {
         let what = format!("{} does not hear {leader}, which acts as the leader", status.answered_by);
         let remedy = "check the network and the firewalls between them, and whether that node reaches a majority";
         return finding("leader", "", HealthLevel::Critical, what, remedy);
     }
-    if let Some(other) = follower_elsewhere(status).filter(|_| is_member) {
+    if let Some(other) = follower_elsewhere(status) {
         let what = format!("{} does not hear {}, which {} follows", status.answered_by, other.leader, other.name);
         return finding("leader", "", HealthLevel::Critical, what, "check the network and the firewalls between them");
     }
     let what = "there is no leader: writes fail, and reads cannot be confirmed".to_owned();
     let voters = status.nodes.iter().filter(|node| node.voter);
     let emptied = voters.clone().filter(|node| node.reachable && node.id.is_none()).count();
-    let remedy = if !is_member {
-        "this node is not a member yet: \"bindery status\" says what it waits for; ask another node about the cluster"
-    } else if emptied > 0 && emptied * 2 >= voters.count() {
+    let remedy = if emptied > 0 && emptied * 2 >= voters.count() {
         "half or more of the voters have an empty data directory: give them their data back, or see \"bindery recover\""
     } else {
         "start the nodes that are down: more than half of the voters must reach each other and be ready to vote"
@@ -535,13 +536,13 @@ mod tests {
         assert_eq!(leader(&status).what, "c does not hear a, which b follows");
 
         let outsider = StatusReply { cluster_id: String::new(), ..status.clone() };
-        assert!(leader(&outsider).remedy.contains("not a member yet"));
+        assert!(leader(&outsider).what.contains("not a member yet"));
         assert!(members(&status).remedy.starts_with("check the network"));
     }
 
     #[test]
     fn a_node_that_waits_to_join_does_not_blame_the_others() {
-        assert!(leader(&StatusReply::default()).remedy.contains("not a member yet"));
+        assert!(leader(&StatusReply::default()).what.contains("not a member yet"));
     }
 
     #[test]
