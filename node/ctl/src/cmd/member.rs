@@ -1,7 +1,8 @@
 //! `bindery member`: shows and changes the membership of the cluster.
 
 use bindery_proto::admin::{
-    AddMemberRequest, PromoteMemberRequest, RemoveMemberRequest, ReplaceMemberRequest, StatusReply, StatusRequest,
+    AddMemberRequest, NodeStatus, PromoteMemberRequest, RemoveMemberRequest, ReplaceMemberRequest, StatusReply,
+    StatusRequest,
 };
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -133,6 +134,7 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
         MemberAction::Replace { old, name, address } => {
             let request = ReplaceMemberRequest { old: old.clone(), name: name.clone(), address };
             let before = connection.read(StatusRequest { local: true, activity: false }, Client::get_status).await?;
+            require_able_to_replace(&before, &old, &name)?;
             // The call lasts until the new node has fetched the whole directory.
             connection.change_without_timeout(request, Client::replace_member).await.map_err(|error| match error {
                 CtlError::Unknown(why) => {
@@ -162,6 +164,16 @@ pub(crate) async fn run(args: MemberArgs) -> Result<(), CtlError> {
             }
         }
     }
+}
+
+/// The first release would remove a voter without giving the replica its vote.
+fn require_able_to_replace(status: &StatusReply, old: &str, new: &str) -> Result<(), CtlError> {
+    let is = |name: &str, holds: fn(&NodeStatus) -> bool| status.nodes.iter().any(|own| own.name == name && holds(own));
+    if is(&status.answered_by, |own| own.feature_level <= 1) && is(old, |own| own.voter) && is(new, |own| own.replica) {
+        let why = "this node is too old to replace a voter with a replica; ask an upgraded node";
+        return Err(CtlError::Refused(why.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns advice if a cluster has an even number of voters.
@@ -214,4 +226,27 @@ fn members(reply: &StatusReply) -> Vec<Member<'_>> {
         .collect();
     members.sort_by(|a, b| a.name.cmp(b.name));
     members
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_release_is_not_asked_to_replace_a_voter_with_a_replica() {
+        let node = |name: &str, feature_level, voter: bool| NodeStatus {
+            name: name.into(),
+            feature_level,
+            voter,
+            replica: !voter,
+            ..NodeStatus::default()
+        };
+        let nodes = vec![node("first", 1, true), node("upgraded", 8, true), node("replica", 8, false)];
+        let allows = |asked: &str, old, new| {
+            let status = StatusReply { answered_by: asked.into(), nodes: nodes.clone(), ..StatusReply::default() };
+            require_able_to_replace(&status, old, new).is_ok()
+        };
+        assert!(!allows("first", "first", "replica"));
+        assert!(allows("upgraded", "first", "replica") && allows("first", "first", "new"));
+    }
 }
