@@ -212,6 +212,14 @@ fn reverting_a_rename_gives_back_posix_groups() {
         ldapmodify(node, &node.admin_ok(&["history", "--change", &index, "--ldif", "revert"]));
         assert_eq!(content(&mut client), before, "{rdn}");
     }
+
+    // If the rename fails, the next holder of the name must not get the groups.
+    client.modify_dn(ADA, "title=none", true, None).unwrap().ok();
+    let revert = ["history", "--change", &last_change(node, ADA), "--ldif", "revert"];
+    client.add_person(PEOPLE, "ada").unwrap().ok();
+    has(&stderr(node, &revert, 0), "its former name");
+    let ldif = node.admin_ok(&revert);
+    assert!(ldif.find("modrdn").unwrap() < ldif.find("memberUid").unwrap(), "{ldif}");
 }
 
 #[test]
@@ -248,4 +256,15 @@ fn a_password_that_stays_keeps_its_restrictions() {
     apply(&reset, "revert");
     node.admin_ok(&["account", "unlock", &user]);
     login(node, "u0").search(&search(SUFFIX, "(uid=u0)")).unwrap().outcome.is(50);
+
+    // A password that its owner has chosen does not become a temporary one.
+    login(node, "u0").modify(&user, &[(Replace, "userPassword", &["my own phrase"])]).unwrap().ok();
+    apply(&last_change(node, &user), "revert");
+    let mut owner = Client::connect(node.ldap).unwrap();
+    owner.bind(&user, "my own phrase").unwrap().ok();
+    owner.search(&search(SUFFIX, "(uid=u0)")).unwrap().ok();
+
+    admin.modify(&user, &[(Replace, "userPassword", &["secret"]), (Replace, "nsAccountLock", &["TRUE"])]).unwrap().ok();
+    apply(&last_change(node, &user), "revert");
+    owner.bind(&user, "secret").unwrap().is(49);
 }

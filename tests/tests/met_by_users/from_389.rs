@@ -36,7 +36,7 @@ fn a_load_names_what_389_has_barred_or_hidden() {
     let node = &cluster.nodes[0];
     for harmless in [
         "accountUnlockTime: 20200101000000Z\npasswordRetryCount: 3\npasswordExpirationTime: 29000101000000Z",
-        "accountUnlockTime: 19700101000000Z\npasswordRetryCount: 0\npasswordExpirationTime: 19700101000000Z",
+        "accountUnlockTime: 19700101000000Z\npasswordRetryCount: 0",
         &format!("\ndn: cn=nsDisabledRole,{SUFFIX}\n{CLASSES}nsRoleDN: cn=nsManagedDisabledRole,dc=x"),
         "pwdPolicySubentry: cn=a,cn=nsPwPolicyContainer,dc=x\nkeepalivetimestamp: 1",
     ] {
@@ -47,7 +47,8 @@ fn a_load_names_what_389_has_barred_or_hidden() {
     for (lines, warning) in [
         ("accountUnlockTime: 19700101000000Z\npasswordRetryCount: 3", "lockouts (1, first in line"),
         ("accountUnlockTime: 29000101000000Z\npasswordRetryCount: 3", "lockouts"),
-        ("passwordExpirationTime: 20200101000000Z", "expiry time"),
+        ("passwordExpirationTime: 20200101000000Z", "have expired"),
+        ("passwordExpirationTime: 19700101000000Z", "must be changed"),
         ("nsRoleDN: cn=nsmanageddisabledrole,dc=x", "locked roles"),
         (&format!("\ndn: cn=nsDisabledRole,{SUFFIX}\n{CLASSES}nsRoleDN: cn=r,dc=x"), "locked roles"),
         ("accountInactivityLimit: 5", "inactivity limits"),

@@ -3,7 +3,7 @@
 use bindery_model::ldif::AttributeLine;
 use bindery_model::syntax::generalized_time_us;
 
-/// How 389 marks a lockout that does not end, or a password that must be changed.
+/// How 389 marks a lockout that does not end.
 const NEVER: &[u8] = b"19700101000000Z";
 /// The options in which `db2ldif -r` keeps the state of replication.
 const STATE_OPTIONS: [&str; 5] = ["vucsn-", "vdcsn-", "mdcsn-", "adcsn-", "deleted"];
@@ -35,7 +35,7 @@ impl Peculiarity {
         let any = |name: &str, holds: &dyn Fn(&[u8]) -> bool| {
             lines.iter().any(|line| line.description.eq_ignore_ascii_case(name) && holds(&line.value))
         };
-        let is_past = |value: &[u8]| value != NEVER && generalized_time_us(value).is_ok_and(|time| time < now_us);
+        let is_past = |value: &[u8]| generalized_time_us(value).is_ok_and(|time| time < now_us);
         let is_managed = |role: &[u8]| has(role, "cn=nsManagedDisabledRole,");
         // This role always nests the managed one, and any other that has been locked.
         let lists_locked_roles = has(dn.as_bytes(), "cn=nsDisabledRole,");
@@ -44,7 +44,8 @@ impl Peculiarity {
             // An unlock resets only the count.
             (
                 Peculiarity::LockedOut,
-                any("accountUnlockTime", &|time| !is_past(time)) && any("passwordRetryCount", &|count| count != b"0"),
+                any("accountUnlockTime", &|time| time == NEVER || !is_past(time))
+                    && any("passwordRetryCount", &|count| count != b"0"),
             ),
             (Peculiarity::Expired, any("passwordExpirationTime", &is_past)),
             (Peculiarity::DisabledByRole, any("nsRoleDN", &|role| is_managed(role) != lists_locked_roles)),
@@ -67,7 +68,7 @@ impl Peculiarity {
                 "resolve them with \"dsconf repl-conflict\", and export without -r",
             ),
             Peculiarity::LockedOut => ("possible lockouts", LOCK),
-            Peculiarity::Expired => ("passwords past their expiry time", LOCK),
+            Peculiarity::Expired => ("passwords that have expired or must be changed", LOCK),
             Peculiarity::DisabledByRole => ("locked roles or their members", LOCK),
             Peculiarity::InactivityLimit => ("inactivity limits", "they have no effect; see pwdMaxIdle"),
             Peculiarity::OwnPolicy => (

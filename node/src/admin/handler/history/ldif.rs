@@ -13,6 +13,7 @@ use bindery_wire::oid::control::PERMISSIVE_MODIFY;
 const LOCKED_TIME: &str = "pwdAccountLockedTime";
 /// An LDIF may leave out an earlier change of this attribute.
 const RESET: &str = "pwdReset";
+const DISABLED: &str = "nsAccountLock";
 const PASSWORD: &str = "userPassword";
 /// No password matches this value.
 const NO_PASSWORD: &[u8] = b"{CRYPT}!";
@@ -22,7 +23,7 @@ const NO_PASSWORD: &[u8] = b"{CRYPT}!";
 enum Action {
     Repeat,
     Revert,
-    /// Also succeeds if a value that it deletes is already gone.
+    /// Also succeeds if a value is already gone, or already back.
     RevertPermissively,
 }
 
@@ -104,7 +105,7 @@ impl Ldif<'_> {
                 self.writer.end_record()?;
             }
             RecordKind::Modify => {
-                self.keep_restrictions(mark, &mut record);
+                self.keep_restrictions(action, mark, &mut record);
                 let differences = self.take_writable(mark, &mut record);
                 self.modify(&title, &record.dn, &differences, action)?;
             }
@@ -117,13 +118,20 @@ impl Ldif<'_> {
     }
 
     /// The LDIF cannot change the password, so it must not lift the restrictions that go with it.
-    fn keep_restrictions(&mut self, mark: Mark, record: &mut ChangeRecord) {
+    fn keep_restrictions(&mut self, action: Action, mark: Mark, record: &mut ChangeRecord) {
         if !record.differences.iter().any(|own| own.attribute == PASSWORD) {
             return;
         }
-        let lifts = |own: &mut Difference| own.added.is_empty() && [LOCKED_TIME, RESET].contains(&&*own.attribute);
+        let is_set = |values: &[Vec<u8>]| values.iter().any(|value| value.eq_ignore_ascii_case(b"TRUE"));
+        let lifts = |own: &mut Difference| match &*own.attribute {
+            LOCKED_TIME => own.added.is_empty(),
+            // After a revert, it still describes the present password.
+            RESET if action != Action::Repeat => true,
+            RESET | DISABLED => is_set(&own.removed) && !is_set(&own.added),
+            _ => false,
+        };
         for Difference { attribute, .. } in record.differences.extract_if(.., lifts).collect::<Vec<_>>() {
-            self.warn(mark, record, &format!("{attribute} stays, because the password does"));
+            self.warn(mark, record, &format!("{attribute} is left out, because the password is"));
         }
     }
 

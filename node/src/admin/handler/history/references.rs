@@ -1,6 +1,6 @@
 //! Relates the changes in an LDIF to the references that the server updates by itself.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bindery_directory::history::{ChangeRecord, Difference, RecordKind};
 use bindery_directory::{DirectoryError, ReadView};
@@ -55,32 +55,30 @@ impl Unmade {
 #[derive(Default)]
 pub struct Causes {
     indexes: BTreeSet<u64>,
-    /// Hashes of the DNs and uids whose references the server would not give back, seeded with the
-    /// log index. The index alone is not enough, because one log entry can delete entries that are
-    /// not selected.
-    lost: BTreeSet<u64>,
-    /// Likewise for the other uids that a rename has taken away. The server gives those back only
-    /// where it has put the new uid in their place.
-    renamed: BTreeSet<u64>,
+    /// Hashes of the DNs and uids of deleted entries, seeded with the log index. The index alone
+    /// is not enough, because one log entry can delete entries that are not selected.
+    deleted: BTreeSet<u64>,
+    /// Likewise for the uids that renames have taken away, each with whether another entry has the
+    /// new uid too.
+    renamed: BTreeMap<u64, bool>,
 }
 
 impl Causes {
     pub fn count(&self) -> usize {
-        self.indexes.len() + self.lost.len() + self.renamed.len()
+        self.indexes.len() + self.deleted.len() + self.renamed.len()
     }
 
     pub fn note(&mut self, index: u64, record: &ChangeRecord, view: &ReadView) -> Result<(), DirectoryError> {
         let (schema, hash) = (view.schema(), |key: Vec<u8>| xxh3_64_with_seed(&key, index));
         match record.kind() {
-            RecordKind::Delete => self.lost.extend(entry_keys(record, schema).into_iter().map(hash)),
+            RecordKind::Delete => self.deleted.extend(entry_keys(record, schema).into_iter().map(hash)),
             RecordKind::Rename => {
-                // The groups would stay with another entry that has the new uid.
                 let mut is_shared = false;
                 for uid in uid_differences(record).flat_map(|own| &own.added) {
                     is_shared |= view.has_other_holder("uid", uid, record.entry_id)?;
                 }
                 let old = uid_differences(record).flat_map(|own| &own.removed).filter_map(|uid| uid_key(uid, schema));
-                if is_shared { &mut self.lost } else { &mut self.renamed }.extend(old.map(hash));
+                self.renamed.extend(old.map(|key| (hash(key), is_shared)));
             }
             _ => return Ok(()),
         }
@@ -93,14 +91,19 @@ impl Causes {
         self.indexes.contains(&reference.caused_by)
     }
 
-    /// Returns whether `reference` removed a value because of a selected change, and the revert of
-    /// that change would not give it back.
-    pub fn have_lost(&self, reference: &ChangeRecord, schema: &Schema) -> bool {
-        let is_lost = |Difference { removed, added, .. }: &Difference| {
-            let keys = removed.iter().flat_map(|value| reference_keys(value, schema));
-            keys.map(|key| xxh3_64_with_seed(&key, reference.caused_by))
-                .any(|hash| self.lost.contains(&hash) || added.len() < removed.len() && self.renamed.contains(&hash))
-        };
-        self.explain(reference) && reference.differences.iter().any(is_lost)
+    /// Returns whether `reference` removed the name of an entry whose deletion is selected.
+    pub fn include_deletion_for(&self, reference: &ChangeRecord, schema: &Schema) -> bool {
+        let removed = reference.differences.iter().flat_map(|own| &own.removed);
+        let mut removed = removed.flat_map(|value| reference_keys(value, schema));
+        self.explain(reference)
+            && removed.any(|key| self.deleted.contains(&xxh3_64_with_seed(&key, reference.caused_by)))
+    }
+
+    /// Returns whether the rename at `index` has taken a uid out of an attribute, and its revert
+    /// would not put it back. The server needs the new uid in its place, with no other holder.
+    pub fn have_lost_uid(&self, index: u64, Difference { removed, added, .. }: &Difference, schema: &Schema) -> bool {
+        let old = removed.iter().filter_map(|value| uid_key(value, schema));
+        let mut renamed = old.filter_map(|key| self.renamed.get(&xxh3_64_with_seed(&key, index)));
+        self.indexes.contains(&index) && renamed.any(|is_shared| *is_shared || added.len() < removed.len())
     }
 }

@@ -1,8 +1,9 @@
 //! Reads the history in short slices, each from the latest view.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use bindery_directory::history::{Cause, ChangeRecord, Mark, Position, RecordKind};
+use bindery_directory::history::{Cause, ChangeRecord, Mark, Position};
 use bindery_directory::{HistoryExtent, ReadView};
 use bindery_proto::admin::{HistoryLdif, HistoryReply};
 use tonic::Status;
@@ -83,6 +84,9 @@ pub struct Scan {
     causes: Causes,
     /// The position before each change that is still to be reverted.
     to_revert: Vec<Position>,
+    /// The position before each loss of a uid that the LDIF must undo, by the index of its rename.
+    /// It follows the revert of that rename, which may fail if somebody else has the name now.
+    lost_uids: BTreeSet<(u64, Position)>,
     unmade: Unmade,
     displaced: Displaced,
     /// Goes out with the next slice.
@@ -111,6 +115,7 @@ impl Scan {
             end: head,
             causes: Causes::default(),
             to_revert: Vec::new(),
+            lost_uids: BTreeSet::new(),
             unmade: Unmade::default(),
             displaced: Displaced::default(),
             warning: None,
@@ -215,8 +220,11 @@ impl Scan {
         if record.cause() == Cause::Reference {
             // A restored directory finishes the updates that were under way at its backup.
             let is_made_anyway = !reverts && self.known.is_some_and(|known| record.caused_by <= known.index);
-            if reverts && self.causes.have_lost(&record, view.schema()) {
+            let is_lost = |own| self.causes.have_lost_uid(record.caused_by, own, view.schema());
+            if reverts && self.causes.include_deletion_for(&record, view.schema()) {
                 self.to_revert.push(self.after);
+            } else if reverts && record.differences.iter().any(is_lost) {
+                self.lost_uids.insert((record.caused_by, self.after));
             } else if is_selected && !is_made_anyway && !self.causes.explain(&record) {
                 out.bytes += message::size(&record);
                 let why =
@@ -238,7 +246,7 @@ impl Scan {
                 out.ldif.repeat(mark, record).map_err(failed)?;
             }
         }
-        if self.to_revert.len() + self.causes.count() > REMEMBERED_MAX {
+        if self.to_revert.len() + self.lost_uids.len() + self.causes.count() > REMEMBERED_MAX {
             return Err(Status::resource_exhausted(
                 "too many changes for one LDIF; split them with --since and --until",
             ));
@@ -247,17 +255,24 @@ impl Scan {
     }
 
     fn revert(&mut self, view: &ReadView, floor: Position, out: &mut Output<'_>) -> Result<Progress, Status> {
-        let Some(before) = self.to_revert.pop() else { return Ok(Progress::Complete) };
-        let next = view.next_change(before).map_err(failed)?;
-        let (position, record) = next.filter(|_| before >= floor).ok_or_else(overtaken)?;
+        let read = |before: Position| {
+            view.next_change(before).map_err(failed)?.filter(|_| before >= floor).ok_or_else(overtaken)
+        };
+        let next = self.to_revert.last().copied().map(read).transpose()?;
+        let is_reverted = |index| next.as_ref().is_none_or(|(position, _)| position.mark.index < index);
+        if let Some(&(index, before)) = self.lost_uids.last().filter(|(index, _)| is_reverted(*index)) {
+            self.lost_uids.pop_last();
+            let (position, mut record) = read(before)?;
+            record.differences.retain(|own| self.causes.have_lost_uid(index, own, view.schema()));
+            out.bytes += message::size(&record);
+            out.ldif.revert(position.mark, record, true).map_err(failed)?;
+            return Ok(Progress::More);
+        }
+        let Some((position, record)) = next else { return Ok(Progress::Complete) };
+        self.to_revert.pop();
         out.bytes += message::size(&record);
-        if self.displaced.finds_successor(&record, view).map_err(failed)? {
-            let effect = match record.kind() {
-                RecordKind::Delete => "so the add fails, but that entry gets the references",
-                _ => "and the LDIF changes that one",
-            };
-            let what = format!("an entry with another entryUUID has this name now, {effect}");
-            out.ldif.warn(position.mark, &record, &what);
+        if let Some(what) = self.displaced.warning(&record, view).map_err(failed)? {
+            out.ldif.warn(position.mark, &record, what);
         }
         self.unmade.note(&record, view.schema());
         let is_permissive = self.unmade.is_named_by(&record, view.schema());

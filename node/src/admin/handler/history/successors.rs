@@ -11,18 +11,27 @@ use bindery_model::dn::NormDn;
 pub struct Displaced(BTreeSet<u64>);
 
 impl Displaced {
-    /// Returns whether the revert of `record` would find another entry under its DN. It must see
+    /// Warns if the revert of `record` would find another entry under one of its DNs. It must see
     /// the records in the order of the LDIF.
-    pub fn finds_successor(&mut self, record: &ChangeRecord, view: &ReadView) -> Result<bool, DirectoryError> {
-        let is_taken = self.is_taken(record, view)?;
+    pub fn warning(&mut self, record: &ChangeRecord, view: &ReadView) -> Result<Option<&'static str>, DirectoryError> {
+        let warning = match (self.is_taken(&record.dn, record, view)?, record.kind(), &record.old_dn) {
+            (true, RecordKind::Delete, _) => Some(
+                "an entry with another entryUUID has this name now, so the add fails, but that entry gets the references",
+            ),
+            (true, ..) => Some("an entry with another entryUUID has this name now, and the LDIF changes that one"),
+            (_, _, Some(old)) if self.is_taken(old, record, view)? => {
+                Some("an entry with another entryUUID has its former name now, so the rename fails")
+            }
+            _ => None,
+        };
         if matches!(record.kind(), RecordKind::Add | RecordKind::Rename) {
             self.0.insert(record.entry_id);
         }
-        Ok(is_taken)
+        Ok(warning)
     }
 
-    fn is_taken(&self, record: &ChangeRecord, view: &ReadView) -> Result<bool, DirectoryError> {
-        let Some(name) = NormDn::parse(&record.dn, view.schema()) else { return Ok(false) };
+    fn is_taken(&self, dn: &str, record: &ChangeRecord, view: &ReadView) -> Result<bool, DirectoryError> {
+        let Some(name) = NormDn::parse(dn, view.schema()) else { return Ok(false) };
         let Some(id) = view.id_of(&name)?.filter(|id| *id != record.entry_id) else { return Ok(false) };
         // An entry from a backup is the same one under a new id.
         if view.stored_values(id, "entryUUID")?.contains(&record.uuid) {
