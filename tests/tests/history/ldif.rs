@@ -24,7 +24,12 @@ fn last_change(node: &Node, dn: &str) -> String {
 }
 
 fn ldapmodify(node: &Node, ldif: &str) {
+    ldapmodify_with(node, ldif, &[]);
+}
+
+fn ldapmodify_with(node: &Node, ldif: &str, options: &[&str]) {
     let output = Command::new("ldapmodify")
+        .args(options)
         .args(["-x", "-H", &node.url(), "-D", ADMIN_DN, "-w", ADMIN_PASSWORD, "-f", &file(node, "changes.ldif", ldif)])
         .output()
         .expect("ldapmodify is installed (Debian: ldap-utils)");
@@ -212,6 +217,17 @@ fn reverting_a_rename_gives_back_posix_groups() {
         ldapmodify(node, &node.admin_ok(&["history", "--change", &index, "--ldif", "revert"]));
         assert_eq!(content(&mut client), before, "{rdn}");
     }
+
+    // A swap passes through a third name, which must not stay behind.
+    let rename = |dn: &str, uid| format!("dn: {dn}\nchangetype: modrdn\nnewrdn: uid={uid}\ndeleteoldrdn: 1\n\n");
+    let swap = [rename(ADA, "aside"), rename(BOB, "ada"), rename(&format!("uid=aside,{PEOPLE}"), "bob")].concat();
+    ldapmodify_with(node, &swap, &["-E", "txn=commit"]);
+    let index = last_change(node, ADA);
+    client.modify_dn(BOB, "uid=later", true, None).unwrap().ok();
+    client.add_person(PEOPLE, "bob").unwrap().ok();
+    let since = history(node, &["--change", &index]).remove(0);
+    ldapmodify(node, &node.admin_ok(&["history", "--since", text(&since, "time"), "--ldif", "revert"]));
+    assert_eq!(content(&mut client), before);
 
     // If the rename fails, the next holder of the name must not get the groups.
     client.modify_dn(ADA, "title=none", true, None).unwrap().ok();

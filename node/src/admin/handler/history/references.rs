@@ -54,7 +54,8 @@ impl Unmade {
 /// The selected renames and deletions, to recognise the updates of references that they caused.
 #[derive(Default)]
 pub struct Causes {
-    indexes: BTreeSet<u64>,
+    /// The number of causes in each log entry.
+    indexes: BTreeMap<u64, usize>,
     /// Hashes of the DNs and uids of deleted entries, seeded with the log index. The index alone
     /// is not enough, because one log entry can delete entries that are not selected.
     deleted: BTreeSet<u64>,
@@ -82,13 +83,13 @@ impl Causes {
             }
             _ => return Ok(()),
         }
-        self.indexes.insert(index);
+        *self.indexes.entry(index).or_default() += 1;
         Ok(())
     }
 
     /// Returns whether a selected log entry caused `reference`.
     pub fn explain(&self, reference: &ChangeRecord) -> bool {
-        self.indexes.contains(&reference.caused_by)
+        self.indexes.contains_key(&reference.caused_by)
     }
 
     /// Returns whether `reference` removed the name of an entry whose deletion is selected.
@@ -104,6 +105,7 @@ impl Causes {
     pub fn have_lost_uid(&self, index: u64, Difference { removed, added, .. }: &Difference, schema: &Schema) -> bool {
         let old = removed.iter().filter_map(|value| uid_key(value, schema));
         let mut renamed = old.filter_map(|key| self.renamed.get(&xxh3_64_with_seed(&key, index)));
-        self.indexes.contains(&index) && renamed.any(|is_shared| *is_shared || added.len() < removed.len())
+        // A transaction may pass a uid from one entry to the next.
+        self.indexes.get(&index) == Some(&1) && renamed.any(|is_shared| *is_shared || added.len() < removed.len())
     }
 }
