@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import platform
 import shutil
 import socket
 import subprocess
@@ -95,10 +96,10 @@ class Server:
         self.ldapi = f"ldapi://{quote(str(self.socket), safe='')}"
         self.process: subprocess.Popen[bytes] | None = None
 
-    def spawn(self, *command: str | Path) -> None:
+    def spawn(self, *command: str | Path, **variables: str) -> None:
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
-                command, stdin=subprocess.PIPE, stdout=log, stderr=log, env=ENVIRONMENT
+                command, stdin=subprocess.PIPE, stdout=log, stderr=log, env=ENVIRONMENT | variables
             )
 
     def is_running(self) -> bool:
@@ -128,6 +129,12 @@ class Slapd(Server):
         super().__init__(folder, site, *ports)
         self.config = folder / "slapd.conf"
         (folder / "data").mkdir()
+        self.sasl = folder / "sasl"
+        self.sasl.mkdir()
+        # If slapd offered Kerberos, clients would choose it and fail.
+        for plugin in Path("/usr/lib").glob(f"{platform.machine()}*/sasl2/lib*"):
+            if not plugin.name.startswith(("libgssapi", "libgs2")):
+                (self.sasl / plugin.name).symlink_to(plugin)
 
     def configure(self, overlays: Sequence[str], general: str, database: str) -> None:
         """Writes the configuration for the next start. An overlay is a name and its options."""
@@ -160,7 +167,8 @@ class Slapd(Server):
     def restart(self) -> None:
         self.stop()
         listeners = f"{self.ldap} {self.ldaps} {self.ldapi}"
-        self.spawn(str(self.PROGRAM), "-d", "none", "-f", self.config, "-h", listeners)
+        options = ("-d", "none", "-f", str(self.config), "-h", listeners)
+        self.spawn(str(self.PROGRAM), *options, SASL_PATH=str(self.sasl))
         self.wait()
 
     def is_ready(self) -> bool:
