@@ -211,10 +211,21 @@ fn reverting_a_rename_gives_back_posix_groups() {
     client.add(&format!("cn=posix,{SUFFIX}"), posix).unwrap().ok();
     add_group(&mut client, "staff", &[ADA]);
     let before = content(&mut client);
-    for rdn in ["uid=eve", "uid=\u{e4}", "title=none", "uid=taken"] {
+    let rename_and_revert = |client: &mut Client, rdn: &str| {
         client.modify_dn(ADA, rdn, true, None).unwrap().ok();
         let index = last_change(node, &format!("{rdn},{PEOPLE}"));
         ldapmodify(node, &node.admin_ok(&["history", "--change", &index, "--ldif", "revert"]));
+    };
+    for rdn in ["uid=eve", "uid=\u{e4}", "title=none", "uid=taken", "uid=eve+cn=ada"] {
+        rename_and_revert(&mut client, rdn);
+        assert_eq!(content(&mut client), before, "{rdn}");
+    }
+
+    // The revert leaves the second uid, which the person has had all along.
+    client.modify(ADA, &[(Replace, "uid", &["ada", "alias"])]).unwrap().ok();
+    let before = content(&mut client);
+    for rdn in ["uid=alias", "title=none"] {
+        rename_and_revert(&mut client, rdn);
         assert_eq!(content(&mut client), before, "{rdn}");
     }
 
@@ -250,6 +261,40 @@ fn a_revert_warns_if_another_entry_has_taken_the_name() {
         has(&stderr(node, &["history", "--change", &index, "--ldif", "revert"], 0), warning);
     }
     assert!(!stderr(node, &["history", ADA, "--ldif", "revert"], 0).contains(warning));
+}
+
+#[test]
+fn a_revert_warns_if_posix_groups_would_reach_others() {
+    let (cluster, mut client) = start(1);
+    let (node, group) = (&cluster.nodes[0], format!("cn=posix,{SUFFIX}"));
+    let posix: &[(&str, &[&str])] = &[("objectClass", &["posixGroup"]), ("gidNumber", &["7"]), ("memberUid", &["ada"])];
+    client.add(&group, posix).unwrap().ok();
+    client.modify_dn(ADA, "title=none", true, None).unwrap().ok();
+    client.delete(BOB).unwrap().ok();
+    let changes = [ADA, BOB].map(|dn| last_change(node, dn));
+    let warnings = |index: &str| stderr(node, &["history", "--change", index, "--ldif", "revert"], 0);
+    for (index, uid) in changes.iter().zip(["ada", "bob"]) {
+        assert!(!warnings(index).contains("another entryUUID"));
+        client.add_person(SUFFIX, uid).unwrap().ok();
+        has(&warnings(index), "its former uid");
+    }
+    client.modify_dn(&group, "cn=former", true, None).unwrap().ok();
+    client.add(&group, &posix[..2]).unwrap().ok();
+    has(&warnings(&changes[0]), &format!("{group}: an entry with another entryUUID"));
+}
+
+#[test]
+fn a_reverted_unlock_bars_an_account_that_is_locked_out_meanwhile() {
+    let cluster = loaded(single(), &people(1));
+    let (node, user) = (&cluster.nodes[0], dn("u0"));
+    set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 1\n");
+    let mut open = login(node, "u0");
+    node.admin_ok(&["account", "lock", &user]);
+    node.admin_ok(&["account", "unlock", &user]);
+    let revert = node.admin_ok(&["history", "--change", &last_change(node, &user), "--ldif", "revert"]);
+    Client::connect(node.ldap).unwrap().bind(&user, "wrong").unwrap().is(49);
+    ldapmodify(node, &revert);
+    open.search(&search(SUFFIX, "(uid=u0)")).unwrap().outcome.is(50);
 }
 
 #[test]

@@ -17,12 +17,17 @@ impl ReadView {
         index.ready.has(IndexTypes::EQUALITY).then_some(index)
     }
 
-    /// Returns whether the index of `attribute` lists another entry than `id` for `value`.
+    /// Returns the first entry that the index of `attribute` lists for `value`, and that `counts`.
     ///
     /// # Errors
     /// Fails if the store cannot be read.
-    pub fn has_other_holder(&self, attribute: &str, value: &[u8], id: u64) -> Result<bool, DirectoryError> {
-        self.indexed_under(attribute, value).map(|holders| holders.len() > u64::from(holders.contains(id)))
+    pub fn find_holder(
+        &self,
+        attribute: &str,
+        value: &[u8],
+        counts: impl Fn(u64) -> bool,
+    ) -> Result<Option<u64>, DirectoryError> {
+        self.indexed_under(attribute, value).map(|holders| holders.iter_from(0).find(|id| counts(*id)))
     }
 
     /// Returns the entries that the index lists for `value`, or none if there is no index.

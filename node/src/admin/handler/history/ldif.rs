@@ -11,6 +11,8 @@ use bindery_wire::oid::control::PERMISSIVE_MODIFY;
 
 /// Logins change this attribute too, and an LDIF usually leaves them out.
 const LOCKED_TIME: &str = "pwdAccountLockedTime";
+/// Its value for a lock that does not end.
+const FOREVER: &[u8] = b"000001010000Z";
 /// An LDIF may leave out an earlier change of this attribute.
 const RESET: &str = "pwdReset";
 const DISABLED: &str = "nsAccountLock";
@@ -25,6 +27,15 @@ enum Action {
     Revert,
     /// Also succeeds if a value is already gone, or already back.
     RevertPermissively,
+}
+
+/// Returns whether a rename that removes this many values has `deleteoldrdn: 1`.
+pub fn deletes_old_rdn(old: &Dn, new: &Dn, removed: usize, schema: &Schema) -> bool {
+    let key = |ava: &Ava| Dn::new(vec![Rdn::new(vec![ava.clone()]).ok()?]).ok()?.normalize(schema).ok();
+    let [old_keys, new_keys] =
+        [old, new].map(|dn| dn.rdn().into_iter().flat_map(Rdn::avas).map(key).collect::<Vec<_>>());
+    let leaving = old_keys.iter().filter(|key| !new_keys.contains(key)).count();
+    removed >= leaving.max(1)
 }
 
 /// A piece of LDIF, and warnings about what it leaves out.
@@ -179,7 +190,9 @@ impl Ldif<'_> {
         }
         self.writer.attribute("changetype", b"modify")?;
         for Difference { attribute, removed, added, .. } in differences {
-            if attribute == RESET || action == Action::Repeat && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
+            // A revert overwrites a later lock only with one that is at least as strong.
+            let overwrites_lock = action == Action::Repeat || added == &[FOREVER];
+            if attribute == RESET || overwrites_lock && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
                 self.step("replace", attribute, added)?;
                 continue;
             }
@@ -208,12 +221,8 @@ impl Ldif<'_> {
         action: Action,
     ) -> io::Result<()> {
         let (old, new) = (Dn::parse(from).map_err(io::Error::other)?, Dn::parse(to).map_err(io::Error::other)?);
-        let key = |ava: &Ava| Dn::new(vec![Rdn::new(vec![ava.clone()]).ok()?]).ok()?.normalize(self.schema).ok();
-        let [old_keys, new_keys] =
-            [&old, &new].map(|dn| dn.rdn().into_iter().flat_map(Rdn::avas).map(key).collect::<Vec<_>>());
-        let leaving = old_keys.iter().filter(|key| !new_keys.contains(key)).count();
-        let removed: usize = differences.iter().map(|own| own.removed.len()).sum();
-        let deletes_old = removed >= leaving.max(1);
+        let removed = differences.iter().map(|own| own.removed.len()).sum();
+        let deletes_old = deletes_old_rdn(&old, &new, removed, self.schema);
         self.begin(title, from, "modrdn")?;
         self.writer.attribute("newrdn", new.rdn().map(Rdn::to_string).unwrap_or_default().as_bytes())?;
         self.writer.attribute("deleteoldrdn", if deletes_old { b"1" } else { b"0" })?;

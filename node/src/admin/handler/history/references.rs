@@ -4,17 +4,29 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bindery_directory::history::{ChangeRecord, Difference, RecordKind};
 use bindery_directory::{DirectoryError, ReadView};
-use bindery_model::dn::NormDn;
+use bindery_model::dn::{Dn, NormDn};
 use bindery_model::matching::MatchingRule;
 use bindery_model::schema::Schema;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::ldif::deletes_old_rdn;
 
 fn uid_key(value: &[u8], schema: &Schema) -> Option<Vec<u8>> {
     MatchingRule::CaseIgnoreMatch.normalize(value, schema).ok()
 }
 
-fn uid_differences(record: &ChangeRecord) -> impl Iterator<Item = &Difference> {
+pub fn uid_differences(record: &ChangeRecord) -> impl Iterator<Item = &Difference> {
     record.differences.iter().filter(|own| own.attribute.split(';').next() == Some("uid"))
+}
+
+/// Returns whether the rename that reverts `record` takes a uid from its only holder. Only then
+/// does the server update the references to that uid.
+fn revert_frees_uid(record: &ChangeRecord, view: &ReadView) -> Result<bool, DirectoryError> {
+    let Some(uid) = uid_differences(record).flat_map(|own| &own.added).next() else { return Ok(false) };
+    let added = record.differences.iter().map(|own| own.added.len()).sum();
+    let names = Dn::parse(&record.dn).ok().zip(record.old_dn.as_ref().and_then(|dn| Dn::parse(dn).ok()));
+    Ok(names.is_some_and(|(new, old)| deletes_old_rdn(&new, &old, added, view.schema()))
+        && view.find_holder("uid", uid, |id| id != record.entry_id)?.is_none())
 }
 
 /// Returns what a reference to the added or deleted entry of `record` can hold.
@@ -59,8 +71,8 @@ pub struct Causes {
     /// Hashes of the DNs and uids of deleted entries, seeded with the log index. The index alone
     /// is not enough, because one log entry can delete entries that are not selected.
     deleted: BTreeSet<u64>,
-    /// Likewise for the uids that renames have taken away, each with whether another entry has the
-    /// new uid too.
+    /// Likewise for the uids that renames have taken away, each with whether the references to the
+    /// new uid would stay after a revert.
     renamed: BTreeMap<u64, bool>,
 }
 
@@ -74,12 +86,9 @@ impl Causes {
         match record.kind() {
             RecordKind::Delete => self.deleted.extend(entry_keys(record, schema).into_iter().map(hash)),
             RecordKind::Rename => {
-                let mut is_shared = false;
-                for uid in uid_differences(record).flat_map(|own| &own.added) {
-                    is_shared |= view.has_other_holder("uid", uid, record.entry_id)?;
-                }
+                let would_stay = !revert_frees_uid(record, view)?;
                 let old = uid_differences(record).flat_map(|own| &own.removed).filter_map(|uid| uid_key(uid, schema));
-                self.renamed.extend(old.map(|key| (hash(key), is_shared)));
+                self.renamed.extend(old.map(|key| (hash(key), would_stay)));
             }
             _ => return Ok(()),
         }
@@ -101,11 +110,11 @@ impl Causes {
     }
 
     /// Returns whether the rename at `index` has taken a uid out of an attribute, and its revert
-    /// would not put it back. The server needs the new uid in its place, with no other holder.
+    /// would not put it back. The server needs the new uid in its place, and must free that.
     pub fn have_lost_uid(&self, index: u64, Difference { removed, added, .. }: &Difference, schema: &Schema) -> bool {
         let old = removed.iter().filter_map(|value| uid_key(value, schema));
         let mut renamed = old.filter_map(|key| self.renamed.get(&xxh3_64_with_seed(&key, index)));
         // A transaction may pass a uid from one entry to the next.
-        self.indexes.get(&index) == Some(&1) && renamed.any(|is_shared| *is_shared || added.len() < removed.len())
+        self.indexes.get(&index) == Some(&1) && renamed.any(|would_stay| *would_stay || added.len() < removed.len())
     }
 }

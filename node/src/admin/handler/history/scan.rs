@@ -260,22 +260,23 @@ impl Scan {
         };
         let next = self.to_revert.last().copied().map(read).transpose()?;
         let is_reverted = |index| next.as_ref().is_none_or(|(position, _)| position.mark.index < index);
-        if let Some(&(index, before)) = self.lost_uids.last().filter(|(index, _)| is_reverted(*index)) {
+        let lost = self.lost_uids.last().copied().filter(|(index, _)| is_reverted(*index));
+        let (position, record) = if let Some((index, before)) = lost {
             self.lost_uids.pop_last();
             let (position, mut record) = read(before)?;
             record.differences.retain(|own| self.causes.have_lost_uid(index, own, view.schema()));
-            out.bytes += message::size(&record);
-            out.ldif.revert(position.mark, record, true).map_err(failed)?;
-            return Ok(Progress::More);
-        }
-        let Some((position, record)) = next else { return Ok(Progress::Complete) };
-        self.to_revert.pop();
+            (position, record)
+        } else {
+            let Some(next) = next else { return Ok(Progress::Complete) };
+            self.to_revert.pop();
+            next
+        };
         out.bytes += message::size(&record);
         if let Some(what) = self.displaced.warning(&record, view).map_err(failed)? {
             out.ldif.warn(position.mark, &record, what);
         }
         self.unmade.note(&record, view.schema());
-        let is_permissive = self.unmade.is_named_by(&record, view.schema());
+        let is_permissive = lost.is_some() || self.unmade.is_named_by(&record, view.schema());
         out.ldif.revert(position.mark, record, is_permissive).map_err(failed)?;
         Ok(Progress::More)
     }

@@ -6,6 +6,8 @@ use bindery_directory::history::{ChangeRecord, RecordKind};
 use bindery_directory::{DirectoryError, ReadView};
 use bindery_model::dn::NormDn;
 
+use super::references::uid_differences;
+
 /// The entries that an LDIF has moved away from their present names so far, or deleted.
 #[derive(Default)]
 pub struct Displaced(BTreeSet<u64>);
@@ -19,8 +21,11 @@ impl Displaced {
                 "an entry with another entryUUID has this name now, so the add fails, but that entry gets the references",
             ),
             (true, ..) => Some("an entry with another entryUUID has this name now, and the LDIF changes that one"),
-            (_, _, Some(old)) if self.is_taken(old, record, view)? => {
-                Some("an entry with another entryUUID has its former name now, so the rename fails")
+            (_, _, Some(old)) if self.is_taken(old, record, view)? => Some(
+                "an entry with another entryUUID has its former name now, so the rename fails, and groups may go to it",
+            ),
+            (_, RecordKind::Delete | RecordKind::Rename, _) if self.is_uid_taken(record, view)? => {
+                Some("an entry with another entryUUID has its former uid now, so the two will share their POSIX groups")
             }
             _ => None,
         };
@@ -33,8 +38,7 @@ impl Displaced {
     fn is_taken(&self, dn: &str, record: &ChangeRecord, view: &ReadView) -> Result<bool, DirectoryError> {
         let Some(name) = NormDn::parse(dn, view.schema()) else { return Ok(false) };
         let Some(id) = view.id_of(&name)?.filter(|id| *id != record.entry_id) else { return Ok(false) };
-        // An entry from a backup is the same one under a new id.
-        if view.stored_values(id, "entryUUID")?.contains(&record.uuid) {
+        if is_restored(id, record, view)? {
             return Ok(false);
         }
         for name in std::iter::successors(Some(name), NormDn::parent) {
@@ -44,4 +48,20 @@ impl Displaced {
         }
         Ok(true)
     }
+
+    fn is_uid_taken(&self, record: &ChangeRecord, view: &ReadView) -> Result<bool, DirectoryError> {
+        for uid in uid_differences(record).flat_map(|own| &own.removed) {
+            if let Some(id) = view.find_holder("uid", uid, |id| id != record.entry_id && !self.0.contains(&id))?
+                && !is_restored(id, record, view)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// An entry from a backup is the same one under a new id.
+fn is_restored(id: u64, record: &ChangeRecord, view: &ReadView) -> Result<bool, DirectoryError> {
+    Ok(view.stored_values(id, "entryUUID")?.contains(&record.uuid))
 }
