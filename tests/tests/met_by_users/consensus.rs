@@ -111,7 +111,8 @@ fn a_leader_without_a_quorum_says_so_and_stops_without_a_handover() {
 
 #[test]
 fn a_short_timeout_blames_the_frozen_node() {
-    let cluster = ProcessCluster::three();
+    // With TLS, the node that is asked also waits for a second connection, to explain the failure.
+    let cluster = ProcessCluster::start(ClusterOptions { tls: true, ..ClusterOptions::default() });
     let leader = cluster.leader();
     let (frozen, asked) = (&cluster.nodes[leader], &cluster.nodes[(leader + 1) % 3]);
     signal(frozen.pid(), Signal::STOP);

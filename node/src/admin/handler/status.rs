@@ -40,6 +40,23 @@ const NO_COPY_YET: &str = "it has joined, and waits for its copy of the director
 const DIVERGED: &str =
     "its data differs from the other nodes', so it cannot confirm reads: run \"bindery verify --repair\"";
 
+/// The time that one call may spend waiting for other nodes, in all of its steps together.
+#[derive(Clone, Copy)]
+struct Patience {
+    began: Instant,
+    total: Duration,
+}
+
+impl Patience {
+    fn left(self) -> Duration {
+        self.total.saturating_sub(self.began.elapsed())
+    }
+
+    fn for_step(self) -> Duration {
+        REPORT_TIMEOUT.min(self.left())
+    }
+}
+
 /// Returns this node's status. Includes LDAP statistics if `with_activity` is set.
 pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     let parts = &shared.parts;
@@ -188,9 +205,9 @@ pub async fn gather(shared: &Shared, request: StatusRequest) -> StatusReply {
 /// Works like [`gather`], but ends before `timeout`. If a silent member used it up, the caller
 /// would blame this node.
 pub async fn gather_within(shared: &Shared, request: StatusRequest, timeout: Duration) -> StatusReply {
-    let (began, patience) = (Instant::now(), REPORT_TIMEOUT.min(timeout / 4 * 3));
+    let patience = Patience { began: Instant::now(), total: timeout / 4 * 3 };
     let reply = gather_once(shared, request, patience).await;
-    if began.elapsed() + HANDOVER_WAIT + patience >= timeout {
+    if patience.left() < HANDOVER_WAIT + REPORT_TIMEOUT {
         return reply;
     }
     // The wait for a leader that has frozen outlasts the election of the next one.
@@ -203,7 +220,7 @@ pub async fn gather_within(shared: &Shared, request: StatusRequest, timeout: Dur
     gather_once(shared, request, patience).await
 }
 
-async fn gather_once(shared: &Shared, request: StatusRequest, patience: Duration) -> StatusReply {
+async fn gather_once(shared: &Shared, request: StatusRequest, patience: Patience) -> StatusReply {
     let StatusRequest { local, activity } = request;
     let status = shared.parts.cluster.status();
     let own = own(shared, activity);
@@ -233,14 +250,14 @@ async fn gather_once(shared: &Shared, request: StatusRequest, patience: Duration
 }
 
 /// Returns the reports of the configured peers that are not `members`, and have not been removed.
-async fn outsiders(shared: &Shared, members: &[MemberStatus], patience: Duration) -> Vec<NodeStatus> {
+async fn outsiders(shared: &Shared, members: &[MemberStatus], patience: Patience) -> Vec<NodeStatus> {
     let parts = &shared.parts;
     let is_known = |name: &str| {
         name == parts.config.name || members.iter().any(|own| own.name == name) || parts.cluster.has_removed(name)
     };
     let peers = parts.config.peers.iter().filter(|peer| !is_known(&peer.name));
     let reports = peers.map(|peer| async move {
-        let report = tokio::time::timeout(patience, ask(shared, &peer.address, false)).await;
+        let report = tokio::time::timeout(patience.for_step(), ask(shared, &peer.address, false)).await;
         report.ok()?.ok().filter(|node| node.name == peer.name)
     });
     join_all(reports).await.into_iter().flatten().collect()
@@ -260,10 +277,11 @@ async fn report(
     member: &MemberStatus,
     cluster_id: &str,
     activity: bool,
-    patience: Duration,
+    patience: Patience,
 ) -> NodeStatus {
     let known = convert::member(member);
-    let trouble = match tokio::time::timeout(patience, ask(shared, &member.address, activity)).await {
+    let wait = patience.for_step();
+    let trouble = match tokio::time::timeout(wait, ask(shared, &member.address, activity)).await {
         // Older versions do not report a cluster ID.
         Ok(Ok(report)) if !report.cluster_id.is_empty() && report.cluster_id != cluster_id => {
             let (address, name, other) = (&member.address, report.name, report.cluster_id);
@@ -279,10 +297,10 @@ async fn report(
             let trouble = format!("unreachable at {}: {why}", member.address);
             // The error does not tell if the other side has refused this node's certificate.
             let tls_fails = shared.parts.certificates.cluster.is_some()
-                && tokio::time::timeout(patience, speaks_tls(&member.address)).await.unwrap_or(false);
+                && tokio::time::timeout(patience.for_step(), speaks_tls(&member.address)).await.unwrap_or(false);
             return NodeStatus { trouble, tls_fails, ..known };
         }
-        Err(_) => format!("no answer from {} within {} s", member.address, patience.as_secs_f32()),
+        Err(_) => format!("no answer from {} within {} s", member.address, (wait.as_secs_f32() * 10.0).round() / 10.0),
     };
     NodeStatus { trouble, ..known }
 }
