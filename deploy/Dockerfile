@@ -24,7 +24,7 @@ ENTRYPOINT ["/bindery"]
 CMD ["serve"]
 
 # deploy/image replaces everything from the next line on.
-FROM rust:1-slim-bookworm AS source
+FROM rust:1.100-slim AS source
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev make python3
 # Without this component, deploy/binary falls back to the plain build.
 RUN rustup component add llvm-tools || true

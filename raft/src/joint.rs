@@ -4,7 +4,6 @@
 //! directories needs each change to commit in the old set too. It would also add a third set to an
 //! unfinished change, and no node could read such an entry from its log.
 
-use std::convert::Infallible;
 use std::fmt;
 
 use openraft::errors::MembershipError;
@@ -29,13 +28,13 @@ impl<N: Node> fmt::Display for Step<N> {
 }
 
 impl<N: Node> RaftMembershipEdit<Membership<u64, N>> for Step<N> {
-    type Error = Infallible;
+    type Error = !;
 
     fn apply(
         self,
         committed: &Membership<u64, N>,
         retain: bool,
-    ) -> Result<Membership<u64, N>, MembershipError<u64, Infallible>> {
+    ) -> Result<Membership<u64, N>, MembershipError<u64, !>> {
         let goal = self.0.apply(committed, retain)?;
         if goal.get_joint_config().iter().all(|voters| committed.get_joint_config().contains(voters)) {
             return Ok(goal);

@@ -30,7 +30,9 @@ pub fn binary() -> &'static Path {
             return PathBuf::from(path);
         }
         let this = std::env::current_exe().expect("a test runs from a file");
-        let profile_directory = this.parent().and_then(Path::parent).expect("target/PROFILE/deps/test");
+        // Cargo does not promise how deep below the profile's directory it puts a test.
+        let is_profile = |directory: &&Path| directory.join(".cargo-lock").exists();
+        let profile_directory = this.ancestors().find(is_profile).expect("a test runs from Cargo's target directory");
         let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         // Use the features of the whole workspace, to reuse the output of `cargo test
         // --workspace`.

@@ -18,8 +18,8 @@ const MAX_BYTES: u64 = 4096;
 pub fn decode(content: &[u8]) -> Vec<u8> {
     let converted = text_file::from_utf16(content);
     let text = converted.as_ref().map_or(content, String::as_bytes);
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-    let text = text.strip_suffix(b"\n\x1a").unwrap_or(text);
+    let text = text.trim_prefix("\u{feff}".as_bytes());
+    let text = text.trim_suffix(b"\n\x1a");
     let is_line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
     let (first, last) = (text.len() - text.trim_ascii_start().len(), text.trim_ascii_end().len());
     let start = text[..first].iter().rposition(is_line_end).map_or(0, |at| at + 1);

@@ -68,13 +68,9 @@ pub(crate) fn refuse_other_formats(content: &[u8]) -> Result<(), TextError> {
 
 /// Converts UTF-16. Without a byte order mark, the first character must be a Latin one.
 pub(crate) fn from_utf16(content: &[u8]) -> Option<String> {
-    let convert = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-        String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<u16>>()).ok()
-    };
     match content {
-        [0xff, 0xfe, rest @ ..] | rest @ [1..=0xff, 0, ..] => convert(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] | rest @ [0, 1..=0xff, ..] => convert(rest, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] | rest @ [1..=0xff, 0, ..] => String::from_utf16le(rest).ok(),
+        [0xfe, 0xff, rest @ ..] | rest @ [0, 1..=0xff, ..] => String::from_utf16be(rest).ok(),
         _ => None,
     }
 }
@@ -87,7 +83,7 @@ pub fn decode(content: &[u8]) -> Result<String, TextError> {
     let converted = from_utf16(content);
     let content = converted.as_ref().map_or(content, String::as_bytes);
     // `copy a+b` on Windows appends Ctrl-Z.
-    let content = content.strip_suffix(b"\x1a").unwrap_or(content);
+    let content = content.trim_suffix(b"\x1a");
     let line_end = if content.contains(&b'\n') { b'\n' } else { b'\r' };
     let mut text = String::with_capacity(content.len());
     for (number, raw) in (1..).zip(content.split(|byte| *byte == line_end)) {

@@ -160,7 +160,7 @@ fn socket(rest: &str) -> Result<PathBuf, String> {
 }
 
 fn address(rest: &str, default_port: u16) -> Result<SocketAddr, String> {
-    let rest = rest.strip_suffix('/').unwrap_or(rest);
+    let rest = rest.trim_suffix('/');
     if let Ok(address) = rest.parse::<SocketAddr>() {
         return Ok(address);
     }

@@ -183,14 +183,14 @@ fn long_search(
 ) -> Option<i32> {
     match decoded {
         Ok(message) => {
-            Some(message.id).filter(|_| bytes > limits::SEARCH_BYTES && matches!(message.request, Request::Search(_)))
+            (bytes > limits::SEARCH_BYTES && matches!(message.request, Request::Search(_))).then_some(message.id)
         }
         Err(error) => match error.reply() {
             ErrorReply::Respond {
                 message_id,
                 tag: ResponseTag::SearchDone,
                 code: ResultCode::ADMIN_LIMIT_EXCEEDED,
-            } => Some(message_id).filter(|_| !connection.is_anonymous()),
+            } => (!connection.is_anonymous()).then_some(message_id),
             _ => None,
         },
     }

@@ -65,7 +65,7 @@ impl Lane {
 
     /// Tells the running slices that a request has started.
     pub(super) fn note_request(&self) {
-        let _ = self.mark.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |mark| (mark % 2 == 1).then(|| mark + 1));
+        let _ = self.mark.try_update(Ordering::Relaxed, Ordering::Relaxed, |mark| (mark % 2 == 1).then(|| mark + 1));
     }
 
     /// Begins to watch for requests, and returns the mark for [`Lane::pause`].

@@ -6,7 +6,6 @@
 //!
 //! A failed probe lists the reasons in its body.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,7 +79,7 @@ pub async fn serve(
 async fn handle_connection(stream: TcpStream, sources: Arc<Sources>) {
     let service = service_fn(move |request: Request<Incoming>| {
         let answering = answer(request.method().clone(), request.uri().clone(), sources.clone());
-        async move { Ok::<_, Infallible>(answering.await) }
+        async move { Ok::<_, !>(answering.await) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())

@@ -86,7 +86,7 @@ impl Debt {
     fn add(&self, charge_ms: u64, now_ms: u64) {
         let add = |paid_ms: u64| Some((paid_ms.max(now_ms) + charge_ms).min(now_ms + DEBT_MAX_MS));
         // The update cannot fail, because `add` never returns `None`.
-        let _ = self.0.fetch_update(Relaxed, Relaxed, add);
+        let _ = self.0.try_update(Relaxed, Relaxed, add);
     }
 }
 

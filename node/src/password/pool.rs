@@ -4,7 +4,6 @@
 //! limited number of slots, so that a burst of logins can neither exhaust memory nor block the
 //! threads that serve connections.
 
-use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -259,7 +258,7 @@ impl Passwords {
 
 impl Pool {
     async fn reserve(&self, source: Option<u64>, slots: u32) -> Permits {
-        let Ok(permits) = self.reserve_while::<Infallible>(source, slots, || Ok(())).await;
+        let Ok(permits) = self.reserve_while::<!>(source, slots, || Ok(())).await;
         permits
     }
 

@@ -55,7 +55,7 @@ impl TreeRoot {
             return Err(corrupt("roots page length"));
         }
         let mut roots: Vec<TreeRoot> = Vec::with_capacity(payload.len() / ROOT_RECORD_BYTES);
-        for record in payload.chunks_exact(ROOT_RECORD_BYTES) {
+        for record in payload.as_chunks::<ROOT_RECORD_BYTES>().0 {
             let root = TreeRoot {
                 tree: get_u32(record, 0),
                 pointer: PagePtr::decode(&record[4..16], at)?,

@@ -33,7 +33,7 @@ fn round_of(store: &Store) -> u64 {
 /// Runs until it is killed, printing each round that is durable.
 fn child(path: &Path) {
     let store = open(path);
-    for round in round_of(&store) + 1.. {
+    for round in round_of(&store) + 1..=u64::MAX {
         let mut txn = store.begin();
         for key in (0..KEYS).filter(|key| (key + round).is_multiple_of(7)) {
             txn.put(TREE, &key.to_be_bytes(), &value(key, round)).unwrap();

@@ -240,8 +240,8 @@ async fn members_are_added_and_removed_by_command() {
             o.peers.truncate(3);
         }
     });
-    for n in 0..3 {
-        nodes.nodes[n].start().await;
+    for node in &mut nodes.nodes[..3] {
+        node.start().await;
     }
     nodes.agree_on_leader().await;
     nodes.write(0, "a=1").await;
@@ -268,8 +268,8 @@ async fn members_are_added_and_removed_by_command() {
 async fn a_replica_never_votes_until_it_is_promoted_and_the_leader_can_be_removed() {
     let mut nodes = Nodes::new(4, |o| o.expect = 3);
     nodes.nodes[3].options.replica = true;
-    for n in 0..3 {
-        nodes.nodes[n].start().await;
+    for node in &mut nodes.nodes[..3] {
+        node.start().await;
     }
     // n4 is configured but not running. The founders bootstrap without it after the grace period.
     nodes.agree_on_leader().await;

@@ -255,7 +255,7 @@ fn unescape(text: &str) -> Vec<u8> {
 }
 
 fn target(text: &str) -> Target {
-    if let Some(ends) = text.strip_prefix("TCP:[").and_then(|t| t.strip_suffix(']'))
+    if let Some(ends) = text.strip_circumfix("TCP:[", ']')
         && let Some((local, remote)) = ends.split_once("->")
         && let (Ok(local), Ok(remote)) = (local.parse(), remote.parse())
     {

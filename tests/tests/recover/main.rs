@@ -114,9 +114,9 @@ fn the_last_of_three_nodes_makes_a_new_cluster_with_everything_in_its_log() {
     cluster.nodes[0].start();
     eventually(&cluster.nodes[0], |node| node.output().contains("may be from another cluster"));
     cluster.nodes[0].kill();
-    for i in 0..2 {
-        cluster.nodes[i].wipe();
-        cluster.nodes[i].start();
+    for node in &mut cluster.nodes[..2] {
+        node.wipe();
+        node.start();
     }
     cluster.wait_ready(Duration::from_secs(60));
     assert!(cluster.equal_dumps().contains("uid=new,"));

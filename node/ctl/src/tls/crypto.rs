@@ -16,6 +16,7 @@ use tokio_rustls::rustls::{Error, SignatureAlgorithm, SignatureScheme};
 type Verifiers = &'static [&'static dyn SignatureVerificationAlgorithm];
 
 static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange; docs/security.md says so")]
     let mut provider = CryptoProvider { key_provider: &Keys, ..ring::default_provider() };
     let algorithms = &mut provider.signature_verification_algorithms;
     let added: [(SignatureScheme, Verifiers); 3] = [

@@ -81,7 +81,7 @@ impl Mapping {
             };
             let mapped = match target.contains("://") {
                 true => Mapped::Search(LocalUrl::parse(target).map_err(|why| format!("{target:?}: {why}"))?),
-                false => Mapped::Dn(target.strip_prefix("dn:").unwrap_or(target).to_owned()),
+                false => Mapped::Dn(target.trim_prefix("dn:").to_owned()),
             };
             let compiled = regex(pattern)?;
             mapped.check(compiled.captures_len()).map_err(|why| format!("{target:?}: {why}"))?;

@@ -306,6 +306,6 @@ fn pattern(style: &str, text: &str) -> Result<Option<Pattern>, String> {
 
 /// Returns whether `text` refers to a capture, as in `$1` or `${1}`.
 fn refers(text: &str) -> bool {
-    let mut behind = text.split('$').skip(1).map(|rest| rest.strip_prefix('{').unwrap_or(rest));
+    let mut behind = text.split('$').skip(1).map(|rest| rest.trim_prefix('{'));
     behind.any(|rest| rest.starts_with(|next: char| next.is_ascii_digit()))
 }

@@ -48,7 +48,7 @@ impl Patterns {
     /// Returns the rules whose expressions match `text`. Rarely allocates if there are none.
     pub(super) fn matching(&self, text: &str) -> Vec<usize> {
         let searched = if text.is_ascii() { Cow::Borrowed(text) } else { Cow::Owned(folded(text)) };
-        let mut found = SmallVec::<[usize; 8]>::new();
+        let mut found = SmallVec::<usize, 8>::new();
         if let Some(pieces) = &self.pieces {
             for piece in pieces.find_overlapping_iter(&*searched).map(|own| own.pattern().as_usize()) {
                 if let Err(at) = found.binary_search(&piece) {

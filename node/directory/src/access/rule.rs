@@ -93,7 +93,7 @@ impl Style {
 
 /// Parses `level{N}`.
 pub(super) fn levels<T: std::str::FromStr>(style: &str) -> Option<T> {
-    style.to_ascii_lowercase().strip_prefix("level{")?.strip_suffix('}')?.parse().ok()
+    style.to_ascii_lowercase().strip_circumfix("level{", '}')?.parse().ok()
 }
 
 /// A pattern that matches DNs.

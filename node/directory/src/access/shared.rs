@@ -9,7 +9,6 @@ use super::rule::Then;
 use super::table::Plain;
 use super::targets::Zone;
 use bindery_model::schema::AttrId;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -48,7 +47,7 @@ impl AccessRules {
         };
         let table = |bound: bool, own: bool| {
             let holds = |test: usize| {
-                Ok::<_, Infallible>(Some(match self.who[test] {
+                Ok::<_, !>(Some(match self.who[test] {
                     WhoTest::Anonymous => !bound,
                     WhoTest::Users => bound,
                     _ => own,

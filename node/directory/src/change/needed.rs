@@ -27,14 +27,14 @@ pub(super) fn load(
     steps: &[Modification],
 ) -> Result<Loaded, DirectoryError> {
     let (config, schema) = (&*batch.config, &*batch.config.schema);
-    let mut needed: SmallVec<[AttrId; 2 * STEPS_MAX]> = steps.iter().map(|step| step.description.id).collect();
+    let mut needed: SmallVec<AttrId, { 2 * STEPS_MAX }> = steps.iter().map(|step| step.description.id).collect();
     if steps.len() > STEPS_MAX || context.leniency.relaxed || password::is_concerned(schema, &needed) {
         return stored::load(&batch.txn, id);
     }
     needed.extend(batch.operational.always_changed());
     // An index keeps a key as long as any subtype has a value with it.
     for (index, _) in keys::concerned(&config.indexes, &needed, schema) {
-        needed.extend_from_slice(schema.subtypes(index.attribute));
+        needed.extend_from_slice_copy(schema.subtypes(index.attribute));
     }
     needed.extend(batch.operational.always_read().chain(schema.object_class_attribute()));
     let naming = name.dn.rdn().into_iter().flat_map(|rdn| rdn.avas());

@@ -22,7 +22,7 @@ use bindery_store::{
     CheckpointInfo, Damage, FileSystem, Store, StoreError, StoreOptions, StoreStats, TreeId, VerifyReport, WriteTxn,
 };
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{FairMutex, FairMutexGuard, Mutex};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -60,7 +60,9 @@ struct Shared {
     options: DirectoryOptions,
     /// The writer lock, held during apply, compaction and a store switch. The value is false after
     /// a switch has failed halfway, when the open store may no longer be the one in the folder.
-    usable: Mutex<bool>,
+    ///
+    /// It must be fair. Apply and compaction take it again at once, and would starve each other.
+    usable: FairMutex<bool>,
     /// True while a snapshot writer exists. A sender may time out and retry while the first writer
     /// is still finishing, and both writers would use the same file.
     installing: Mutex<bool>,
@@ -115,7 +117,7 @@ impl Directory {
             files,
             folder: folder.to_owned(),
             options,
-            usable: Mutex::new(true),
+            usable: FairMutex::new(true),
             installing: Mutex::default(),
             current: ArcSwap::from_pointee(version),
         })))
@@ -142,12 +144,11 @@ impl Directory {
     }
 
     /// Writes the whole backlog. The version stays the newest while the returned lock is held.
-    fn settle(&self) -> Result<(MutexGuard<'_, bool>, Arc<Version>), DirectoryError> {
+    fn settle(&self) -> Result<(FairMutexGuard<'_, bool>, Arc<Version>), DirectoryError> {
         // Let apply run between the trees, and so leave little for the last step.
         for tree in self.inspect(|view| view.store.backlog.trees()) {
             let usable = self.0.usable.lock();
             self.write_backlog(*usable, &[tree])?;
-            MutexGuard::unlock_fair(usable);
         }
         let usable = self.0.usable.lock();
         self.write_backlog(*usable, &self.inspect(|view| view.store.backlog.trees()))?;

@@ -123,7 +123,7 @@ pub fn value_keys(normalised: &[u8], mut emit: impl FnMut(&[u8])) {
 /// instructions.
 fn plain_keys(text: &[u8], mut emit: impl FnMut(&[u8])) {
     const KIND: u8 = Kind::Substring as u8;
-    match text.strip_prefix(b" ").unwrap_or(text) {
+    match text.trim_prefix(b" ") {
         [a, b, c, d, ..] => emit(&[KIND, b'^', *a, *b, *c, *d]),
         short => emit(&[&[KIND, b'^'][..], short].concat()),
     }

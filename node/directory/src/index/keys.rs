@@ -132,7 +132,7 @@ pub fn concerned<'a>(
     schema: &Schema,
 ) -> impl Iterator<Item = (&'a Index, IndexTypes)> + use<'a> {
     let types = attributes.iter().flat_map(|id| schema.supertypes(*id));
-    let mut found: SmallVec<[&Index; 8]> = types.filter_map(|id| indexes.find(id)).collect();
+    let mut found: SmallVec<&Index, 8> = types.filter_map(|id| indexes.find(id)).collect();
     found.sort_unstable_by_key(|index| index.attribute);
     found.dedup_by_key(|index| index.attribute);
     found.into_iter().filter_map(with_maintained)

@@ -110,7 +110,7 @@ pub fn record_key(kind: Kind, value: &[u8]) -> Vec<u8> {
 }
 
 /// A header key that needs no allocation if it is short.
-pub type InlineKey = SmallVec<[u8; 64]>;
+pub type InlineKey = SmallVec<u8, 64>;
 
 /// Works like [`record_key`].
 pub fn inline_key(kind: Kind, value: &[u8]) -> InlineKey {
@@ -119,7 +119,7 @@ pub fn inline_key(kind: Kind, value: &[u8]) -> InlineKey {
     }
     let mut key = InlineKey::new();
     key.push(kind as u8);
-    key.extend_from_slice(value);
+    key.extend_from_slice_copy(value);
     key
 }
 

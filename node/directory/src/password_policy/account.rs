@@ -18,6 +18,8 @@ use bindery_model::syntax::generalized_time_us;
 
 /// The attribute that disables an account. Any client with write access to it can set it.
 pub(crate) const DISABLED: &str = "nsAccountLock";
+/// The `pwdAccountLockedTime` of a lock that does not end.
+pub const LOCKED_FOREVER: &str = "000001010000Z";
 
 /// The state of an account. Times are in microseconds since 1970, and lists are sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -131,7 +131,7 @@ impl PartWriter {
         let PartWriter { part, framer, mut blocks } = self;
         let Ok(digest) = framer.end(|items| {
             blocks.push_back(bundle::seal(part, items));
-            Ok::<_, std::convert::Infallible>(())
+            Ok::<_, !>(())
         });
         (digest, blocks)
     }

@@ -104,19 +104,19 @@ pub fn dn_key(parent: u64, rdn: &[u8]) -> Vec<u8> {
 }
 
 /// A key, or a part of one, that needs no allocation for an ordinary name.
-pub type NameKey = SmallVec<[u8; 96]>;
+pub type NameKey = SmallVec<u8, 96>;
 
 /// Works like [`dn_key`].
 pub fn inline_dn_key(parent: u64, rdn: &[u8]) -> NameKey {
     let mut key = NameKey::new();
-    key.extend_from_slice(&parent.to_be_bytes());
+    key.extend_from_slice_copy(&parent.to_be_bytes());
     // An RDN of exactly the maximum length is hashed too. Otherwise it could collide with the
     // shortened form of a longer one.
     if rdn.len() < RDN_KEY_BYTES {
-        key.extend_from_slice(rdn);
+        key.extend_from_slice_copy(rdn);
     } else {
-        key.extend_from_slice(&rdn[..RDN_KEY_BYTES - RDN_HASH_BYTES]);
-        key.extend_from_slice(blake3::hash(rdn).as_bytes());
+        key.extend_from_slice_copy(&rdn[..RDN_KEY_BYTES - RDN_HASH_BYTES]);
+        key.extend_from_slice_copy(blake3::hash(rdn).as_bytes());
     }
     key
 }
@@ -163,8 +163,8 @@ pub fn dn_prefix(parent: u64) -> [u8; 8] {
 pub fn suffix_key<'a>(rdns: impl Iterator<Item = &'a [u8]>) -> NameKey {
     let mut key = NameKey::new();
     for rdn in rdns {
-        key.extend_from_slice(&(rdn.len() as u32).to_be_bytes());
-        key.extend_from_slice(rdn);
+        key.extend_from_slice_copy(&(rdn.len() as u32).to_be_bytes());
+        key.extend_from_slice_copy(rdn);
     }
     key
 }

@@ -14,7 +14,6 @@ use crate::state::counters::{LoadUnderWay, State};
 use crate::tree::position::LogPosition;
 use crate::tree::tables::{self, META};
 use bindery_store::{FileSystem, Loan, Store, StoreOptions, TreeId, View};
-use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -182,7 +181,7 @@ impl Restore {
     }
 }
 
-fn seal_into(pending: &mut Vec<u8>, items: &[u8]) -> Result<(), Infallible> {
+fn seal_into(pending: &mut Vec<u8>, items: &[u8]) -> Result<(), !> {
     pending.extend_from_slice(&bundle::seal(0, items));
     Ok(())
 }

@@ -6,8 +6,7 @@ const MAX_BYTES: usize = 10;
 /// Returns the encoded size of `number`.
 #[inline]
 pub(super) fn varint_bytes(number: u64) -> usize {
-    let bits = 64 - (number | 1).leading_zeros() as usize;
-    bits.div_ceil(7)
+    ((number | 1).bit_width() as usize).div_ceil(7)
 }
 
 /// Returns the size of a field of `content` bytes, including its length prefix.

@@ -177,7 +177,7 @@ impl<R: BufRead> Reader<R> {
             && let Some(end) = memchr::memchr(b'\n', &buffer[..buffer.len().min(*budget)])
         {
             let line = &buffer[..end];
-            text.extend_from_slice(line.strip_suffix(b"\r").unwrap_or(line));
+            text.extend_from_slice(line.trim_suffix(b"\r"));
             self.input.consume(end + 1);
             self.line += 1;
             *budget -= end + 1;

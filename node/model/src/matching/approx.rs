@@ -7,7 +7,7 @@ use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
 use super::MatchingRule;
-use crate::prep::{Fold, prepare_into};
+use crate::prep::{Fold, is_letter_or_digit, prepare_into};
 
 /// Only this many words of a value take part in approximate matching.
 const MAX_WORDS: usize = 64;
@@ -63,7 +63,7 @@ fn for_each_key(value: &[u8], scratch: &mut Vec<u8>, emit: &mut impl FnMut(&[u8]
     }
     // Prepared text is valid UTF-8. Strip accents, which barely change how a word sounds.
     let text: String = String::from_utf8_lossy(scratch).nfd().filter(|&mark| !is_combining_mark(mark)).collect();
-    let words = text.split(|character: char| !character.is_alphanumeric()).filter(|word| !word.is_empty());
+    let words = text.split(|character| !is_letter_or_digit(character)).filter(|word| !word.is_empty());
     words.take(MAX_WORDS).for_each(|word| sound(word.as_bytes()));
 }
 

@@ -83,7 +83,7 @@ fn components(text: &str) -> Option<(&str, String)> {
         false => text.split_once(',')?,
     };
     let issuer = issuer.trim().strip_prefix("issuer")?.trim_start();
-    let issuer = issuer.strip_prefix("rdnSequence:").unwrap_or(issuer).strip_prefix('"')?.strip_suffix('"')?;
+    let issuer = issuer.trim_prefix("rdnSequence:").strip_circumfix('"', '"')?;
     Some((serial.trim().strip_prefix("serialNumber")?, issuer.replace("\"\"", "\"")))
 }
 
@@ -92,7 +92,7 @@ fn serial_number(text: &str) -> Option<BigInt> {
     if text.len() > MAX_INTEGER_DIGITS {
         return None;
     }
-    match text.strip_prefix("0x").or_else(|| text.strip_prefix('\'')?.strip_suffix("'H")) {
+    match text.strip_prefix("0x").or_else(|| text.strip_circumfix('\'', "'H")) {
         Some(digits) => BigInt::parse_bytes(digits.as_bytes(), 16),
         None => BigInt::parse_bytes(text.as_bytes(), 10),
     }

@@ -291,7 +291,7 @@ pub(super) fn assertion_key(
             integer_key(rule, value, out)
         }
         R::BitStringMatch => {
-            let bits = value.strip_prefix(b"'").and_then(|value| value.strip_suffix(b"'B"));
+            let bits = value.strip_circumfix(b"'", b"'B");
             match bits {
                 Some(bits) if bits.iter().all(|bit| matches!(bit, b'0' | b'1')) => out.extend_from_slice(value),
                 _ => return Err(InvalidValue::new(rule.name(), "it must look like '0101'B")),
@@ -352,7 +352,7 @@ pub(super) fn assertion_key(
 fn integer_key(rule: MatchingRule, value: &[u8], out: &mut Vec<u8>) -> Result<(), InvalidValue> {
     const ZERO_TAG: u8 = 0x80;
     const DECIMAL_STEP: u8 = 17;
-    let digits = value.strip_prefix(b"-").unwrap_or(value);
+    let digits = value.trim_prefix(b"-");
     let negative = digits.len() < value.len();
     if digits.is_empty() || digits.len() > MAX_INTEGER_DIGITS || !digits.iter().all(u8::is_ascii_digit) {
         return Err(InvalidValue::new(rule.name(), "it must be a decimal number"));

@@ -372,3 +372,20 @@ proptest! {
         }
     }
 }
+
+/// A new compiler or a new `unicode-normalization` must not change a stored key. If this test
+/// fails, keep the old result for the characters that differ, as `prep/alphabet.rs` does.
+#[test]
+fn the_keys_of_every_character_are_those_of_existing_stores() {
+    use crate::prep::{Fold, prepare_into};
+    let (mut digest, mut keys) = (blake3::Hasher::new(), Vec::new());
+    for character in char::MIN..=char::MAX {
+        // The marks around it show its combining class.
+        let value = format!("a{character}b\u{301}{character}\u{316}");
+        keys.clear();
+        prepare_into(value.as_bytes(), Fold::Ignore, &mut keys).unwrap();
+        prepare_into(value.as_bytes(), Fold::Exact, &mut keys).unwrap();
+        digest.update(&keys).update(&approx_key(value.as_bytes()).join(&0));
+    }
+    assert_eq!(digest.finalize().to_hex().as_str(), "8a6d3858c05a2dad1d8d18fc450db0521ca05ee62ee20e05d1adae07f0f86bde");
+}

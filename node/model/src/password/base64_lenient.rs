@@ -21,14 +21,14 @@ pub(super) fn decode(text: &[u8]) -> Result<Vec<u8>, Verdict> {
 }
 
 /// Bytes that need no allocation if they are a digest with an ordinary salt.
-pub(super) type Decoded = SmallVec<[u8; INLINE_BYTES]>;
+pub(super) type Decoded = SmallVec<u8, INLINE_BYTES>;
 const INLINE_BYTES: usize = 96;
 
 /// Works like [`decode`].
 pub(super) fn decode_inline(text: &[u8]) -> Result<Decoded, Verdict> {
     let mut bytes = [0; INLINE_BYTES];
     match ENGINE.decode_slice(text, &mut bytes) {
-        Ok(length) => Ok(Decoded::from_buf_and_len(bytes, length)),
+        Ok(length) => Ok(Decoded::inline_with_length(bytes, length)),
         Err(_) => decode(text).map(Decoded::from_vec),
     }
 }

@@ -31,7 +31,7 @@ impl Algorithm {
 
     fn digest(self, clear: &[u8], salt: &[u8]) -> Decoded {
         fn of<D: Digest>(clear: &[u8], salt: &[u8]) -> Decoded {
-            Decoded::from_slice(&D::new().chain_update(clear).chain_update(salt).finalize())
+            Decoded::from(&D::new().chain_update(clear).chain_update(salt).finalize()[..])
         }
         match self {
             Self::Md5 => of::<Md5>(clear, salt),
@@ -67,6 +67,6 @@ impl DigestHash {
 
 pub(super) fn hash_salted(scheme: &str, algorithm: Algorithm, clear: &[u8], salt: &[u8]) -> Vec<u8> {
     let mut data = algorithm.digest(clear, salt);
-    data.extend_from_slice(salt);
+    data.extend_from_slice_copy(salt);
     format!("{scheme}{}", STANDARD.encode(data)).into_bytes()
 }

@@ -124,7 +124,7 @@ impl FromStr for Scheme {
 
     /// Parses a name with or without braces, ignoring case. `argon2id` means `{ARGON2}`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bare = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(text);
+        let bare = text.strip_circumfix('{', '}').unwrap_or(text);
         let named = |scheme: &Self| scheme.name().trim_matches(['{', '}']).eq_ignore_ascii_case(bare);
         match Self::ALL.into_iter().find(named) {
             Some(scheme) => Ok(scheme),

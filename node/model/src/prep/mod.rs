@@ -3,16 +3,18 @@
 //! It is more lenient than the RFC in two ways, because OpenLDAP stores such values and users
 //! expect to find them:
 //!
-//! * Code points newer than Unicode 3.2 get NFKC and case folding like all others.
+//! * Code points newer than Unicode 3.2 get NFKC and, up to Unicode 17, case folding.
 //! * Code points that section 2.4 prohibits (private use, U+FFFD) are compared as they are,
 //!   instead of making the filter Undefined.
 
+mod alphabet;
 mod letters;
 mod unicode;
 
 use unicode_normalization::char::is_combining_mark;
 
 use crate::error::InvalidValue;
+pub(crate) use alphabet::is_letter_or_digit;
 pub(crate) use letters::may_end_alike;
 pub use unicode::Fold;
 use unicode::transcode;

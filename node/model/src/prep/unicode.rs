@@ -2,6 +2,7 @@
 
 use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfkc_quick};
 
+use super::alphabet::is_letter_or_digit;
 use crate::error::InvalidValue;
 
 /// Case sensitivity.
@@ -71,11 +72,11 @@ pub(super) fn map(character: char) -> Option<char> {
 }
 
 /// Applies full case folding. Converting to lower, upper and again lower case folds every
-/// character except the dotless i, which folds to itself.
+/// letter of Unicode 17 except the dotless i, which folds to itself.
 pub(super) fn fold_into(character: char, out: &mut String) {
     if character.is_ascii() {
         out.push(character.to_ascii_lowercase());
-    } else if character == 'ı' {
+    } else if character == 'ı' || !is_letter_or_digit(character) {
         out.push(character);
     } else {
         for lower in character.to_lowercase() {

@@ -39,7 +39,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Piece>, SchemaError> {
     if text.len() > MAX_TEXT_BYTES {
         return fail(0, format!("the text is longer than {MAX_TEXT_BYTES} bytes"));
     }
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = text.trim_prefix('\u{feff}');
     let pieces = if is_ldif(text) { split_ldif(text)? } else { split_schema(text)? };
     if pieces.len() > MAX_DEFINITIONS {
         return fail(0, format!("the text has more than {MAX_DEFINITIONS} definitions: load it in parts"));
@@ -60,7 +60,7 @@ fn is_ldif(text: &str) -> bool {
 fn split_ldif(text: &str) -> Result<Vec<Piece>, SchemaError> {
     let mut lines: Vec<(usize, String)> = Vec::new();
     for (at, line) in text.lines().enumerate() {
-        let line = line.strip_suffix('\r').unwrap_or(line);
+        let line = line.trim_suffix('\r');
         match (line.strip_prefix(' '), lines.last_mut()) {
             (Some(more), Some((_, folded))) => folded.push_str(more),
             _ => lines.push((at + 1, line.to_owned())),

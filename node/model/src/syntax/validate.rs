@@ -132,7 +132,7 @@ fn is_printable(value: &[u8]) -> bool {
 
 /// RFC 4517, 3.3.16.
 fn is_integer(value: &[u8]) -> bool {
-    let digits = value.strip_prefix(b"-").unwrap_or(value);
+    let digits = value.trim_prefix(b"-");
     let negative = digits.len() < value.len();
     !digits.is_empty()
         && digits.len() <= MAX_INTEGER_DIGITS
@@ -191,7 +191,7 @@ fn is_delivery_method(value: &[u8]) -> bool {
 
 /// RFC 2307, 2.4.
 fn is_netgroup_triple(value: &[u8]) -> bool {
-    value.strip_prefix(b"(").and_then(|value| value.strip_suffix(b")")).is_some_and(|triple| {
+    value.strip_circumfix(b"(", b")").is_some_and(|triple| {
         triple.iter().filter(|&&byte| byte == b',').count() == 2
             && triple.iter().all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'(' | b')'))
     })

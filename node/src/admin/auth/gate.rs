@@ -3,7 +3,6 @@
 //! The gate authorises a call before it reads the body, because anyone can connect and a message
 //! can be several megabytes long.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -45,10 +44,10 @@ impl NamedService for Gate {
 
 impl Service<http::Request<Body>> for Gate {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
+    type Error = !;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, !>> + Send>>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), !>> {
         Service::<http::Request<Body>>::poll_ready(&mut self.admin, context)
     }
 

@@ -74,7 +74,7 @@ impl Outcome {
 #[derive(Default)]
 struct Collected {
     entries: u64,
-    latencies_us: SmallVec<[u32; COLLECTED_MAX]>,
+    latencies_us: SmallVec<u32, COLLECTED_MAX>,
 }
 
 impl Collected {

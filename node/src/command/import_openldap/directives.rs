@@ -74,8 +74,7 @@ impl Directive {
     /// and both `password-hash` and `olcPasswordHash` become `passwordhash`.
     pub fn key(&self) -> String {
         let lower = self.name.to_ascii_lowercase();
-        let bare: String =
-            lower.strip_prefix("olc").unwrap_or(&lower).chars().filter(|next| !matches!(next, '-' | '_')).collect();
+        let bare: String = lower.trim_prefix("olc").chars().filter(|next| !matches!(next, '-' | '_')).collect();
         bare.strip_prefix("db").map_or_else(|| bare.clone(), str::to_owned)
     }
 

@@ -68,7 +68,7 @@ fn logical_lines(content: &[u8]) -> Vec<(u64, Vec<u8>)> {
     for (number, line) in (1..).zip(content.split(|byte| *byte == b'\n')) {
         // Editors leave spaces after a continuing backslash, where nobody sees them.
         let continues = line.trim_ascii_end().ends_with(b" \\");
-        let line = if continues { line.trim_ascii_end() } else { line.strip_suffix(b"\r").unwrap_or(line) };
+        let line = if continues { line.trim_ascii_end() } else { line.trim_suffix(b"\r") };
         match lines.last_mut() {
             Some((_, before)) if before.ends_with(b"\\") && !before.ends_with(b"\\\\") => {
                 before.pop();

@@ -197,7 +197,7 @@ fn set_password(target: &Dn, verified: Vec<Vec<u8>>, new: Vec<u8>) -> modify::Mo
 /// the form `dn:...` (RFC 3062 2.1). Some clients send an empty value to mean the bound user.
 fn target(connection: &Connection, view: &ReadView, user: Option<&[u8]>) -> Result<Dn, Answer> {
     if let Some(user) = user.filter(|user| !user.is_empty()) {
-        let dn = user.strip_prefix(b"dn:").unwrap_or(user);
+        let dn = user.trim_prefix(b"dn:");
         return Dn::parse(dn).map_err(Answer::invalid_dn);
     }
     match &connection.identity {

@@ -97,7 +97,7 @@ impl Query {
         self.deadline.is_some_and(|deadline| now >= deadline)
     }
 
-    pub(super) fn selection(&self) -> SmallVec<[&[u8]; 32]> {
+    pub(super) fn selection(&self) -> SmallVec<&[u8], 32> {
         self.selection.iter().map(Vec::as_slice).collect()
     }
 

@@ -50,7 +50,7 @@ impl Cache {
     /// cache cannot spare it. The caller must not be inside an epoch.
     pub fn lend(&self) -> Option<Owned> {
         let spare = self.frame_count.saturating_sub(KEPT_FRAMES.max(self.frame_count / KEPT_SHARE)) >> MAX_ORDER;
-        self.lent.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |lent| (lent < spare).then_some(lent + 1)).ok()?;
+        self.lent.try_update(Ordering::Relaxed, Ordering::Relaxed, |lent| (lent < spare).then_some(lent + 1)).ok()?;
         // An I/O error poisons the store, so the next read or write reports it.
         let Ok(Some(owned)) = self.allocate(MAX_ORDER, Claimant::Reader) else {
             self.lent.fetch_sub(1, Ordering::Relaxed);

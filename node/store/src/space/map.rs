@@ -102,7 +102,7 @@ impl SpaceMap {
             let fixed = if first.is_multiple_of(REGION_BLOCKS) { (1 << FIXED_BLOCKS) - 1 } else { 0 };
             let used = word & !fixed;
             if used != 0 {
-                return first + 64 - u64::from(used.leading_zeros());
+                return first + u64::from(used.bit_width());
             }
         }
         0

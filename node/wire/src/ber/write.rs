@@ -22,11 +22,11 @@ pub const fn tlv_size(content: usize) -> usize {
 pub const fn integer_content_size(value: i64) -> usize {
     // Magnitude bits plus one sign bit, in bytes.
     let magnitude = if value < 0 { !value } else { value };
-    (64 - magnitude.leading_zeros() as usize) / 8 + 1
+    magnitude.cast_unsigned().bit_width() as usize / 8 + 1
 }
 
 const fn significant_bytes(length: usize) -> usize {
-    (usize::BITS as usize - length.leading_zeros() as usize).div_ceil(8)
+    (length.bit_width() as usize).div_ceil(8)
 }
 
 /// Maximum size of an element header.

@@ -41,7 +41,7 @@ pub(super) fn segment_path(log: &Path, start: u64) -> PathBuf {
 
 /// Returns the first index of each segment in the directory `log`, in order.
 pub(super) fn list_segments(files: &dyn LogFiles, log: &Path) -> io::Result<Vec<u64>> {
-    let start = |name: &String| name.strip_prefix("seg-")?.strip_suffix(".log")?.parse().ok();
+    let start = |name: &String| name.strip_circumfix("seg-", ".log")?.parse().ok();
     let mut starts: Vec<u64> = files.list(log)?.iter().filter_map(start).collect();
     starts.sort_unstable();
     Ok(starts)

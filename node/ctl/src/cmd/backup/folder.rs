@@ -35,7 +35,7 @@ pub fn name(at: OffsetDateTime) -> String {
 /// Returns the timestamp if [`name`] could have made this name with `suffix`. Other files belong
 /// to the administrator.
 fn timestamp<'a>(name: &'a str, suffix: &str) -> Option<&'a str> {
-    let timestamp = name.strip_prefix(PREFIX)?.strip_suffix(suffix)?;
+    let timestamp = name.strip_circumfix(PREFIX, suffix)?;
     let shape = timestamp.chars().map(|c| if c.is_ascii_digit() { '0' } else { c });
     shape.eq(TIMESTAMP_SHAPE.chars()).then_some(timestamp)
 }

@@ -90,7 +90,7 @@ fn inlined(description: &[u8], folded: &[u8]) -> Option<Vec<u8>> {
 fn local_path(url: &str) -> Option<PathBuf> {
     let (_, rest) = url.split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))?;
     let path = match rest.strip_prefix("//") {
-        Some(rest) => Some(rest.strip_prefix("localhost").unwrap_or(rest)).filter(|path| path.starts_with('/'))?,
+        Some(rest) => Some(rest.trim_prefix("localhost")).filter(|path| path.starts_with('/'))?,
         None => rest,
     };
     Some(OsString::from_vec(percent_encoding::percent_decode_str(path).collect()).into())

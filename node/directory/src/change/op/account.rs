@@ -12,7 +12,7 @@ use crate::command::{
 };
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::history::Cause;
-use crate::password_policy::{self, AccountState, DISABLED};
+use crate::password_policy::{self, AccountState, DISABLED, LOCKED_FOREVER};
 use crate::settings::CONFORMANCE_LEVEL;
 use crate::state::view::ReadView;
 use crate::tree::dit::{self, Resolved};
@@ -49,7 +49,7 @@ pub fn prepare_lock(view: &ReadView, dn: &str) -> Result<Command, OpError> {
         return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
     }
     let set = |name: &str, value: &str| (ChangeKind::Replace, name.to_owned(), vec![value.as_bytes().to_vec()]);
-    let changes = vec![set(DISABLED, "TRUE"), set("pwdAccountLockedTime", "000001010000Z")];
+    let changes = vec![set(DISABLED, "TRUE"), set("pwdAccountLockedTime", LOCKED_FOREVER)];
     modify::prepare(view, &Identity::Admin, ModifyRequest { dn: dn.to_owned(), changes })
 }
 
@@ -139,7 +139,7 @@ pub(crate) fn unlock(batch: &mut Batch, context: &Context, unlock: AccountUnlock
     let now_us = context.time_us as i64;
     if let Some(account) = account.filter(|account| account.policy.is_idle(&state, now_us)) {
         // The idle time must start again, and only a login can mark that.
-        state.last_success_us = Some(now_us).filter(|_| account.policy.idles_from_creation);
+        state.last_success_us = account.policy.idles_from_creation.then_some(now_us);
     }
     state.unlock();
     state.disabled = false;

@@ -538,7 +538,7 @@ mod tests {
             list.extend(&ids);
             let Ok(()) = list.finish(key.as_bytes(), |key, value| {
                 records.push((place, key.to_vec(), value.to_vec()));
-                Ok::<_, std::convert::Infallible>(())
+                Ok::<_, !>(())
             });
         }
         let mut found = Vec::new();

@@ -181,7 +181,7 @@ mod tests {
                         ids.push(last);
                     }
                     found.insert(with_bytes(key, <[u8]>::to_vec), ids);
-                    Ok::<_, std::convert::Infallible>(())
+                    Ok::<_, !>(())
                 });
                 prop_assert_eq!(found, expected);
                 prop_assert_eq!(table.len(), 0);

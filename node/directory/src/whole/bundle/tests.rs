@@ -5,7 +5,6 @@ use super::*;
 use bindery_store::TreeId;
 use proptest::prelude::*;
 use std::collections::VecDeque;
-use std::convert::Infallible;
 
 type Record = (u32, Vec<u8>, Vec<u8>);
 
@@ -17,7 +16,7 @@ fn write(about: &[u8], parts: &[Vec<Record>]) -> (Vec<u8>, Digest) {
         let mut emit = |items: &mut Vec<u8>| {
             assert!((1..=BLOCK_BYTES).contains(&items.len()));
             own.push_back(seal(part, items));
-            Ok::<_, Infallible>(())
+            Ok::<_, !>(())
         };
         let mut framer = Framer::new(about);
         for (tree, key, value) in records {

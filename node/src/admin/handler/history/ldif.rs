@@ -4,6 +4,7 @@ use std::io;
 
 use bindery_directory::generalized_time;
 use bindery_directory::history::{ChangeRecord, Difference, Mark, RecordKind};
+use bindery_directory::password_policy::LOCKED_FOREVER;
 use bindery_model::dn::{Ava, Dn, Rdn};
 use bindery_model::ldif::Writer;
 use bindery_model::schema::Schema;
@@ -11,8 +12,6 @@ use bindery_wire::oid::control::PERMISSIVE_MODIFY;
 
 /// Logins change this attribute too, and an LDIF usually leaves them out.
 const LOCKED_TIME: &str = "pwdAccountLockedTime";
-/// Its value for a lock that does not end.
-const FOREVER: &[u8] = b"000001010000Z";
 /// An LDIF may leave out an earlier change of this attribute.
 const RESET: &str = "pwdReset";
 const DISABLED: &str = "nsAccountLock";
@@ -191,7 +190,7 @@ impl Ldif<'_> {
         self.writer.attribute("changetype", b"modify")?;
         for Difference { attribute, removed, added, .. } in differences {
             // A revert overwrites a later lock only with one that is at least as strong.
-            let overwrites_lock = action == Action::Repeat || added == &[FOREVER];
+            let overwrites_lock = action == Action::Repeat || added == &[LOCKED_FOREVER.as_bytes()];
             if attribute == RESET || overwrites_lock && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
                 self.step("replace", attribute, added)?;
                 continue;
