@@ -502,7 +502,7 @@ impl Client {
     /// Returns the authorisation identity of the connection (RFC 4532).
     pub fn who_am_i(&mut self) -> io::Result<String> {
         let outcome = self.extended(oid::extended::WHO_AM_I, None)?.ok();
-        Ok(String::from_utf8_lossy(&outcome.value.unwrap_or_default()).into_owned())
+        Ok(String::from_utf8_lossy_owned(outcome.value.unwrap_or_default()))
     }
 
     /// Sends a search request and returns its message id.

@@ -5,6 +5,7 @@
 //! adds n+1, which only one client can do. The values of a counter reveal the order of the writes,
 //! so the check need not search for a valid order.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -181,7 +182,7 @@ impl Clients {
     pub fn start(cluster: &ProcessCluster, work: Work) -> Clients {
         let mut client = Client::admin(cluster.nodes[0].ldap).expect("a ready node");
         let outcome = client.add_suffix().expect("a connection");
-        assert!(matches!(outcome.code, 0 | 68), "{outcome:?}");
+        assert_matches!(outcome.code, 0 | 68, "{outcome:?}");
         for counter in 0..work.counters {
             let uid = format!("counter-{counter}");
             let attributes = [

@@ -58,7 +58,7 @@ fn figures_that_would_mislead_come_with_a_warning() {
         let output = Command::new(binary()).arg("bench").args(arguments.split(' ')).args(common).output();
         let output = output.expect("bindery runs");
         assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stderr).into_owned()
+        String::from_utf8_lossy_owned(output.stderr)
     };
     for (arguments, warning) in [
         ("auth --people 101", "check --people"),

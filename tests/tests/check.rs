@@ -13,7 +13,7 @@ fn check(data: &std::path::Path, more: &[&str]) -> (Option<i32>, String) {
     let output: Output =
         Command::new(binary()).args(["check", "--data"]).arg(data).args(more).output().expect("the command runs");
     let text = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8_lossy(&text).into_owned())
+    (output.status.code(), String::from_utf8_lossy_owned(text))
 }
 
 #[test]

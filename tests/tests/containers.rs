@@ -187,7 +187,7 @@ impl Project {
         let output = output.expect("ldapsearch is installed (Debian: ldap-utils)");
         match output.status.success() {
             true => Ok(String::from_utf8(output.stdout).expect("UTF-8")),
-            false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
+            false => Err(String::from_utf8_lossy_owned(output.stderr)),
         }
     }
 
@@ -246,7 +246,7 @@ fn fed(command: &mut Command, input: &[u8]) -> Output {
 fn succeeded(command: &mut Command) -> String {
     let output = command.output().expect("runs");
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    String::from_utf8_lossy_owned(output.stdout)
 }
 
 fn docker(arguments: &[&str]) -> String {

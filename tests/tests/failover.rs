@@ -1,6 +1,7 @@
 //! Kills real nodes. Acknowledged writes must survive exactly once, and the other nodes must keep
 //! serving reads.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -56,7 +57,7 @@ impl Writers {
                             }
                             // 51 means not applied, and 52 unknown. Neither is recorded or
                             // retried.
-                            Ok(outcome) => assert!(matches!(outcome.code, 51 | 52), "{uid}: {outcome:?}"),
+                            Ok(outcome) => assert_matches!(outcome.code, 51 | 52, "{uid}: {outcome:?}"),
                             Err(_) => client = None,
                         }
                     }

@@ -203,7 +203,7 @@ fn when_all_disks_are_almost_full_only_deletions_are_accepted() {
         let entry = format!("dn: cn=late {round},{SUFFIX}\nobjectClass: person\nsn: x\n");
         std::fs::write(&file, entry).expect("a file");
         let output = cluster.nodes[1].admin(&["load", "--continue-on-error", file.to_str().expect("UTF-8 path")]);
-        (!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned())
+        (!output.status.success()).then(|| String::from_utf8_lossy_owned(output.stderr))
     });
     let stopped = stopped.expect("the disks are almost full");
     assert!(stopped.contains("almost full") && !stopped.contains("cn=late"), "{stopped}");

@@ -258,7 +258,7 @@ const FAULTY: [Faulty; 8] = [
 fn refused(node: &Node, arguments: &[&str]) -> String {
     let output: Output = node.admin(arguments);
     assert_eq!(output.status.code(), Some(1), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stderr).into_owned()
+    String::from_utf8_lossy_owned(output.stderr)
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Malformed and abusive requests. The node must close the connection cleanly, keep running and
 //! keep its memory bounded.
 
+use std::assert_matches;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -48,9 +49,7 @@ fn codes(answer: &[u8]) -> Vec<(i32, u32)> {
         let message = ResponseMessage::decode(&rest[..length], &Limits::DEFAULT).expect("a readable answer");
         if let Some(result) = message.response.result() {
             if message.id == 0 {
-                assert!(
-                    matches!(&message.response, Response::Extended(e) if e.name == Some(b"1.3.6.1.4.1.1466.20036"))
-                );
+                assert_matches!(&message.response, Response::Extended(e) if e.name == Some(b"1.3.6.1.4.1.1466.20036"));
             }
             found.push((message.id, result.code.0));
         }
@@ -114,7 +113,7 @@ fn garbage_closes_only_its_own_connection() {
     ] {
         let (answer, closed) = exchange(address, bytes);
         assert!(closed, "{bytes:02x?} leaves the connection open");
-        assert!(matches!(codes(&answer)[..], [(0, 2)]), "{bytes:02x?}: {:?}", codes(&answer));
+        assert_matches!(codes(&answer)[..], [(0, 2)], "{bytes:02x?}: {:?}", codes(&answer));
     }
 
     // The server waits for the rest of a truncated message, and keeps serving other clients.
@@ -191,7 +190,7 @@ fn deep_and_wide_filters_are_answered_or_refused() {
         client.send_raw(&search_message(9, &filter)).expect("a connection");
         let answer = client.receive().expect("an answer");
         let found = codes(&answer);
-        assert!(matches!(found[..], [(9, code)] if allowed.contains(&code)), "{found:?}, allowed {allowed:?}");
+        assert_matches!(found[..], [(9, code)] if allowed.contains(&code), "{found:?}, allowed {allowed:?}");
     }
     // Build 100,000 levels from the inside out, each with a five-byte length.
     let mut filter = tlv(0x87, b"cn");
@@ -207,7 +206,7 @@ fn deep_and_wide_filters_are_answered_or_refused() {
     deep.append(&mut filter);
     client.send_raw(&search_message(10, &deep)).expect("a connection");
     let found = codes(&client.receive().expect("an answer"));
-    assert!(matches!(found[..], [(0, 2)] | [(10, 2 | 11 | 53)]), "{found:?}");
+    assert_matches!(found[..], [(0, 2)] | [(10, 2 | 11 | 53)], "{found:?}");
     assert_alive(address);
     let after = cluster.nodes[0].settled_resident_bytes();
     assert!(after < before + 2 * GROWTH_BYTES, "memory grew from {before} to {after}");

@@ -16,7 +16,7 @@ fn json(node: &Node, arguments: &[&str]) -> Value {
 fn refused(node: &Node, arguments: &[&str]) -> (Option<i32>, String) {
     let output = node.admin(arguments);
     assert!(!output.status.success(), "{arguments:?}");
-    (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+    (output.status.code(), String::from_utf8_lossy_owned(output.stderr))
 }
 
 #[test]

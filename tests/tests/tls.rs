@@ -1,5 +1,6 @@
 //! TLS, authorisation by certificate, and certificate renewal.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -251,7 +252,7 @@ fn administration_needs_a_certificate_or_the_password() {
     assert_eq!(run(&dump, &admin), Some(0));
     assert_eq!(run(&["status"], &viewer), Some(0));
     let health = run(&["healthcheck"], &viewer);
-    assert!(matches!(health, Some(0..=2)), "a viewer cannot run healthcheck: {health:?}");
+    assert_matches!(health, Some(0..=2), "a viewer cannot run healthcheck: {health:?}");
     assert_eq!(run(&dump, &viewer), Some(1));
     assert_eq!(run(&dump, &as_whom("node1")), Some(1));
     assert_eq!(run(&["status"], &admin[..2]), Some(1));

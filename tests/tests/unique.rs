@@ -1,5 +1,6 @@
 //! Configuring unique attributes, and enforcing them when clients race for a value.
 
+use std::assert_matches;
 use std::sync::Barrier;
 
 use bindery_tests::client::Client;
@@ -9,7 +10,7 @@ use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, stop_
 fn refused(node: &Node, arguments: &[&str]) -> String {
     let output = node.admin(arguments);
     assert_eq!(output.status.code(), Some(1), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stderr).into_owned()
+    String::from_utf8_lossy_owned(output.stderr)
 }
 
 /// Runs each round of `race` concurrently on the leader and a follower. Exactly one side must
@@ -30,7 +31,7 @@ fn race(cluster: &ProcessCluster, rounds: usize, race: impl Fn(&mut Client, usiz
         threads.map(|thread| thread.join().expect("no client panics"))
     });
     for (number, pair) in first.iter().zip(&second).enumerate() {
-        assert!(matches!(pair, (0, 19) | (19, 0)), "round {number}: {pair:?}");
+        assert_matches!(pair, (0, 19) | (19, 0), "round {number}: {pair:?}");
     }
     println!("{rounds} rounds, of which the leader's client won {}", first.iter().filter(|code| **code == 0).count());
 }

@@ -119,6 +119,7 @@ pub fn lookalike(line: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn a_file_is_read_whole_or_refused() {
@@ -136,7 +137,7 @@ mod tests {
         {
             assert_eq!(decode(saved).unwrap(), "a\nb");
         }
-        assert!(matches!(decode(b"# M\xfcller\no=M\xfcller"), Err(TextError::Encoding(2))));
-        assert!(matches!(decode(b"ab\nc\0d\0"), Err(TextError::Encoding(2))));
+        assert_matches!(decode(b"# M\xfcller\no=M\xfcller"), Err(TextError::Encoding(2)));
+        assert_matches!(decode(b"ab\nc\0d\0"), Err(TextError::Encoding(2)));
     }
 }

@@ -60,12 +60,13 @@ pub fn data_directory(path: &Path) -> Result<File, LockError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn a_second_process_is_refused() {
         let folder = tempfile::tempdir().expect("temporary directory");
         let held = data_directory(folder.path()).expect("free");
-        assert!(matches!(data_directory(folder.path()), Err(LockError::InUse(_))));
+        assert_matches!(data_directory(folder.path()), Err(LockError::InUse(_)));
         drop(held);
         data_directory(folder.path()).expect("free again");
     }

@@ -40,7 +40,7 @@ fn is_touched(data: &Path, since: (i64, i64)) -> bool {
 /// stays broken across restarts, until [`renew`] is called.
 pub fn inspect(data: &Path) -> io::Result<DiskHistory> {
     let seal = match fs::read(data.join(SEAL)) {
-        Ok(seal) => String::from_utf8_lossy(&seal).into_owned(),
+        Ok(seal) => String::from_utf8_lossy_owned(seal),
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         // The first release wrote no seal. If such a directory was copied, record that by writing
         // a seal without a mark.

@@ -77,6 +77,7 @@ impl<B> Drop for WriteBehind<B> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use parking_lot::Mutex;
@@ -105,11 +106,11 @@ mod tests {
     fn the_first_error_is_reported_and_later_batches_are_rejected() {
         let mut behind = WriteBehind::start(|batch| if *batch < 3 { Ok(()) } else { Err(StoreError::Full) }).unwrap();
         let error = (0..10).find_map(|number| behind.push(number).err());
-        assert!(matches!(error, Some(StoreError::Full)), "{error:?}");
-        assert!(matches!(behind.push(0), Err(StoreError::Poisoned)));
+        assert_matches!(error, Some(StoreError::Full));
+        assert_matches!(behind.push(0), Err(StoreError::Poisoned));
         assert!(behind.finish().is_err());
         let mut last = WriteBehind::start(|_| Err(StoreError::Full)).unwrap();
         last.push(0).unwrap();
-        assert!(matches!(last.finish(), Err(StoreError::Full)));
+        assert_matches!(last.finish(), Err(StoreError::Full));
     }
 }

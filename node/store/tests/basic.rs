@@ -1,5 +1,6 @@
 //! Tests the public API on real files.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use bindery_store::{AllocatorKind, OsFiles, Store, StoreError, StoreOptions, TreeId};
@@ -172,8 +173,8 @@ fn bad_arguments_leave_the_transaction_usable() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(&dir, 4 << 20);
     let mut txn = store.begin();
-    assert!(matches!(txn.put(T, b"", b""), Err(StoreError::KeySize(0))));
-    assert!(matches!(txn.put(T, &[0; 1025], b""), Err(StoreError::KeySize(1025))));
+    assert_matches!(txn.put(T, b"", b""), Err(StoreError::KeySize(0)));
+    assert_matches!(txn.put(T, &[0; 1025], b""), Err(StoreError::KeySize(1025)));
     txn.put(T, &[0; 1024], b"longest").unwrap();
     assert!(!txn.delete(T, b"absent").unwrap());
     assert!(!txn.delete(TreeId(9), b"absent").unwrap());

@@ -1,5 +1,6 @@
 //! Trees built bottom-up have the same content as trees filled by puts, and use no more space.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -169,13 +170,13 @@ fn a_builder_rejects_bad_input_and_aborts_on_drop() {
     let used = store.stats().space.used;
     let mut builder = store.begin().build();
     builder.push(BUILT, b"b", b"").unwrap();
-    assert!(matches!(builder.push(BUILT, b"b", b""), Err(StoreError::KeyOrder)));
-    assert!(matches!(builder.push(BUILT, b"a", b""), Err(StoreError::KeyOrder)));
-    assert!(matches!(builder.push(BUILT, b"", b""), Err(StoreError::KeySize(0))));
+    assert_matches!(builder.push(BUILT, b"b", b""), Err(StoreError::KeyOrder));
+    assert_matches!(builder.push(BUILT, b"a", b""), Err(StoreError::KeyOrder));
+    assert_matches!(builder.push(BUILT, b"", b""), Err(StoreError::KeySize(0)));
     builder.push(BUILT, b"c", b"").unwrap();
     builder.end(PUT).unwrap();
     builder.end(BUILT).unwrap();
-    assert!(matches!(builder.push(BUILT, b"d", b""), Err(StoreError::TreeExists(1))));
+    assert_matches!(builder.push(BUILT, b"d", b""), Err(StoreError::TreeExists(1)));
     // Ending `PUT` without records did not create it, so a second builder can still build it.
     let mut builder = builder.finish().unwrap().build();
     builder.push(PUT, b"a", b"").unwrap();
@@ -185,7 +186,7 @@ fn a_builder_rejects_bad_input_and_aborts_on_drop() {
     let mut txn = store.begin();
     txn.put(BUILT, b"d", b"").unwrap();
     let mut builder = txn.build();
-    assert!(matches!(builder.push(BUILT, b"e", b""), Err(StoreError::TreeExists(1))));
+    assert_matches!(builder.push(BUILT, b"e", b""), Err(StoreError::TreeExists(1)));
     drop(builder);
     assert_eq!(store.stats().space.used, used);
     store.verify().unwrap();

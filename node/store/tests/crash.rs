@@ -2,6 +2,7 @@
 
 mod support;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -132,13 +133,13 @@ fn an_io_error_poisons_the_store() {
     txn.commit(b"").unwrap();
     // The fourth call is the sync, after the writes of the page, the roots and the bitmap.
     files.fail_at(4, false);
-    assert!(matches!(store.checkpoint(), Err(StoreError::Io { what: "sync", .. })));
+    assert_matches!(store.checkpoint(), Err(StoreError::Io { what: "sync", .. }));
     let syncs = store.stats().io.syncs;
-    assert!(matches!(store.checkpoint(), Err(StoreError::Poisoned)));
-    assert!(matches!(view.get_vec(TREE, b"a"), Err(StoreError::Poisoned)));
-    assert!(matches!(store.begin().put(TREE, b"b", b"2"), Err(StoreError::Poisoned)));
+    assert_matches!(store.checkpoint(), Err(StoreError::Poisoned));
+    assert_matches!(view.get_vec(TREE, b"a"), Err(StoreError::Poisoned));
+    assert_matches!(store.begin().put(TREE, b"b", b"2"), Err(StoreError::Poisoned));
     assert!(matches!(store.begin().commit(b""), Err(StoreError::Poisoned)));
-    assert!(matches!(store.verify(), Err(StoreError::Poisoned)));
+    assert_matches!(store.verify(), Err(StoreError::Poisoned));
     assert!(store.is_poisoned());
     assert_eq!(store.stats().io.syncs, syncs);
 }
@@ -331,7 +332,7 @@ fn a_lost_write_does_not_revive_a_page_of_a_process_that_took_no_checkpoint() {
     let lost = 64 * 4096..68 * 4096;
     assert!(abandoned[lost.clone()].windows(500).any(|value| value == [1; 500]));
     files.restore(path, lost.start, &abandoned[lost]);
-    assert!(matches!(open().verify(), Err(StoreError::Corrupt { what: "generation", .. })));
+    assert_matches!(open().verify(), Err(StoreError::Corrupt { what: "generation", .. }));
 }
 
 #[test]
@@ -347,8 +348,8 @@ fn a_full_disk_fails_the_transaction_and_not_the_store() {
     store.checkpoint().unwrap();
     let mut txn = store.begin();
     let refused = (1000..100_000u64).find_map(|key| txn.put(TREE, &key.to_be_bytes(), &[1; 500]).err());
-    assert!(matches!(refused, Some(StoreError::Full)), "{refused:?}");
-    assert!(matches!(txn.put(TREE, b"a", b"b"), Err(StoreError::TxnFailed)));
+    assert_matches!(refused, Some(StoreError::Full));
+    assert_matches!(txn.put(TREE, b"a", b"b"), Err(StoreError::TxnFailed));
     assert!(matches!(txn.commit(b""), Err(StoreError::TxnFailed)));
     assert_eq!(store.verify().unwrap().records, 1000);
     let mut txn = store.begin();

@@ -1,5 +1,6 @@
 //! Compares the external sorter with a stable in-memory sort, and tests it on corrupt run files.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -79,5 +80,5 @@ fn a_corrupt_run_is_detected() {
             Err(error) => break error,
         }
     };
-    assert!(matches!(error, StoreError::Io { .. }), "{error}");
+    assert_matches!(error, StoreError::Io { .. }, "{error}");
 }

@@ -9,6 +9,7 @@ use bindery_wire::filter::{Assertion, Filter, Piece};
 use bindery_wire::request::*;
 use bindery_wire::response::*;
 use bindery_wire::*;
+use std::assert_matches;
 
 const LIMITS: Limits = Limits::DEFAULT;
 
@@ -144,7 +145,7 @@ fn rfc4511_4_1_1_faults_are_answered_by_their_class() {
 fn rfc4511_4_unknown_trailing_elements_are_ignored() {
     assert_eq!(decode(&message(b"\x42\x00\x85\x01x")).request, Request::Unbind);
     let compare = message(b"\x6E\x10\x04\x01x\x30\x08\x04\x01a\x04\x01v\x8A\x00\x8A\x01z");
-    assert!(matches!(decode(&compare).request, Request::Compare(_)));
+    assert_matches!(decode(&compare).request, Request::Compare(_));
     // An optional element in the wrong form (primitive or constructed) must not be skipped.
     let rename = message(b"\x6C\x0C\x04\x01x\x04\x01y\x01\x01\xFF\xA0\x01z");
     assert_eq!(fault(&rename).cause.what, "newSuperior");

@@ -224,10 +224,8 @@ mod tests {
         let store = open(dir.path(), "a").unwrap();
         assert_eq!(store.get().incarnation, incarnation);
         assert_eq!(store.get().member.unwrap().node_id, 3);
-        assert!(matches!(
-            open(dir.path(), "b"),
-            Err(StartError::OtherNode { found, .. }) if found == "a"
-        ));
+        assert!(matches!(open(dir.path(), "b"),
+            Err(StartError::OtherNode { found, .. }) if found == "a"));
         let path = dir.path().join("identity");
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[3] ^= 1;

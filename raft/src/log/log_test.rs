@@ -1,6 +1,7 @@
 //! Tests of the log in isolation: reopening, truncation, purging, large entries, crashes and
 //! corruption.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -81,7 +82,7 @@ async fn a_log_survives_reopening() {
             match open(&path, kind, true) {
                 Ok(log) => break log,
                 Err(error) => {
-                    assert!(matches!(error, LogError::Io { .. }), "{error}");
+                    assert_matches!(error, LogError::Io { .. }, "{error}");
                     tokio::time::sleep(std::time::Duration::from_millis(20)).await;
                 }
             }
@@ -468,7 +469,7 @@ async fn entries_appended_right_after_a_purge_beyond_the_end_begin_a_segment() {
             match open(&path, kind, true) {
                 Ok(log) => break log,
                 Err(error) => {
-                    assert!(matches!(error, LogError::Io { .. }), "{kind:?}: {error}");
+                    assert_matches!(error, LogError::Io { .. }, "{kind:?}: {error}");
                     tokio::time::sleep(std::time::Duration::from_millis(20)).await;
                 }
             }

@@ -1,5 +1,6 @@
 //! Bootstrap, replication, restarts and basic membership changes.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::support::{Nodes, barrier, soon};
@@ -194,7 +195,7 @@ async fn without_a_quorum_nothing_is_acknowledged() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     let deadline = Instant::now() + Duration::from_secs(3);
     let error = nodes.cluster(0).propose(Bytes::from("b=1"), deadline).await.unwrap_err();
-    assert!(matches!(error, ProposeError::NotApplied { .. }), "{error}");
+    assert_matches!(error, ProposeError::NotApplied { .. }, "{error}");
     assert!(barrier(nodes.cluster(0), Instant::now() + Duration::from_millis(300)).await.is_err());
     nodes.nodes[1].start().await;
     nodes.write(0, "c=1").await;
@@ -210,12 +211,12 @@ async fn a_directory_of_another_node_is_refused() {
     let log = nodes.nodes[0].dir.join("log");
     std::fs::rename(&log, nodes.nodes[0].dir.join("hidden")).unwrap();
     let error = nodes.nodes[0].try_start().await.unwrap_err();
-    assert!(matches!(error, StartError::Damaged { .. }), "{error}");
+    assert_matches!(error, StartError::Damaged { .. }, "{error}");
     std::fs::remove_dir_all(&log).unwrap();
     std::fs::rename(nodes.nodes[0].dir.join("hidden"), &log).unwrap();
     nodes.nodes[0].options.name = "other".into();
     let error = nodes.nodes[0].try_start().await.unwrap_err();
-    assert!(matches!(error, StartError::OtherNode { .. }), "{error}");
+    assert_matches!(error, StartError::OtherNode { .. }, "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -315,7 +316,7 @@ async fn killed_nodes_lose_nothing_acknowledged() {
             let proposed = nodes.cluster(i % 3).propose(Bytes::from(format!("{key}={i}")), soon()).await;
             match proposed {
                 Ok(_) => acknowledged.push(key),
-                Err(error) => assert!(matches!(error, ProposeError::Unknown { .. }), "{error}"),
+                Err(error) => assert_matches!(error, ProposeError::Unknown { .. }, "{error}"),
             }
         }
         let victim = round % 3;

@@ -1,5 +1,6 @@
 //! Address changes, and membership changes that could cost the cluster its quorum.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::support::{Nodes, barrier, soon};
@@ -155,7 +156,7 @@ async fn a_repeated_change_succeeds_only_once_it_is_committed() {
     let (address, briefly) = (nodes.nodes[2].address.to_string(), || Instant::now() + Duration::from_secs(1));
     for _ in 0..2 {
         let promoted = nodes.cluster(leader).promote_member("n3", briefly()).await;
-        assert!(matches!(promoted, Err(ChangeError::Unknown { .. })), "{promoted:?}");
+        assert_matches!(promoted, Err(ChangeError::Unknown { .. }));
     }
     let added = nodes.cluster(leader).add_member("n3", &address, false, briefly()).await;
     assert!(added.is_err(), "{added:?}");
@@ -191,7 +192,7 @@ async fn the_only_voter_with_all_data_is_not_removed() {
     nodes.nodes[1].machine.set_incomplete(true);
     nodes.until("n1 leads", |nodes| nodes.cluster(0).status().role == Role::Leader).await;
     let refused = nodes.cluster(1).remove_member("n1", soon()).await;
-    assert!(matches!(&refused, Err(ChangeError::Refused { why }) if why.contains("only copy")), "{refused:?}");
+    assert_matches!(&refused, Err(ChangeError::Refused { why }) if why.contains("only copy"));
     nodes.nodes[1].machine.set_incomplete(false);
     nodes.cluster(1).remove_member("n1", soon()).await.unwrap();
     nodes.write(1, "a=1").await;

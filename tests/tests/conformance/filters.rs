@@ -1,6 +1,7 @@
 //! Filters, matching rules and scopes.
 
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn t01_rfc4515_3_escapes_are_data_and_regular_expressions_are_not() {
@@ -132,9 +133,9 @@ fn t10_rfc4512_3_3_superclasses_are_implied() {
         assert_eq!(hits(&mut client, &base, &format!("(&(cn=t10){filter})")), 1, "{filter}");
     }
     let outcome = client.modify(&dn, &[(Add, "objectClass", &["person"])]).expect("a connection");
-    assert!(matches!(outcome.code, 0 | 20), "{outcome:?}");
+    assert_matches!(outcome.code, 0 | 20, "{outcome:?}");
     let outcome = client.modify(&dn, &[(Delete, "objectClass", &["person"])]).expect("a connection");
-    assert!(matches!(outcome.code, 0 | 16 | 65 | 69), "{outcome:?}");
+    assert_matches!(outcome.code, 0 | 16 | 65 | 69, "{outcome:?}");
     assert_eq!(hits(&mut client, &base, "(&(cn=t10)(objectClass=person))"), 1);
 }
 
@@ -190,7 +191,7 @@ fn t12_rfc4517_3_3_booleans_telephones_times() {
     }
     let dn = format!("cn=t12,{base}");
     let outcome = client.modify(&dn, &[(Add, "telephoneNumber", &["-"])]).expect("a connection");
-    assert!(matches!(outcome.code, 0 | 21), "{outcome:?}");
+    assert_matches!(outcome.code, 0 | 21, "{outcome:?}");
     for time in ["createTimestamp", "modifyTimestamp"] {
         let value = &read(&mut client, &dn, time)[0];
         assert!(

@@ -1,6 +1,7 @@
 //! Search options, controls, binds, limits and result codes.
 
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn t29_rfc4511_4_5_1_8_attribute_selectors() {
@@ -82,12 +83,12 @@ fn t32_rfc2696_paged_results() {
     assert_eq!(zero.cookie.as_deref(), Some(&b""[..]));
     // An invalid cookie and another search's cookie are both refused.
     let random = client.search(&all.clone().page(3, b"nonsense")).expect("a connection");
-    assert!(matches!(random.outcome.code, 53 | 2 | 1), "{:?}", random.outcome);
+    assert_matches!(random.outcome.code, 53 | 2 | 1, "{:?}", random.outcome);
     assert!(random.entries.is_empty());
     let first = client.search(&all.clone().page(3, b"")).expect("a connection").ok();
     let cookie = first.cookie.expect("a cookie");
     let other = client.search(&search(&base, "(sn=x)").page(3, &cookie)).expect("a connection");
-    assert!(matches!(other.outcome.code, 53 | 2 | 1), "{:?}", other.outcome);
+    assert_matches!(other.outcome.code, 53 | 2 | 1, "{:?}", other.outcome);
     // Size 0 with the cookie abandons the search. A base search can be paged too.
     client.search(&all.clone().page(0, &cookie)).expect("a connection").ok();
     let one = client.search(&search(&base, "(objectClass=*)").base_only().page(3, b"")).expect("a connection").ok();
@@ -109,8 +110,8 @@ fn t33_rfc4511_4_1_11_controls() {
     assert_eq!(operate("a", &[unknown.critical()]), 12);
     assert_eq!(operate("a", &[unknown]), 0);
     let manage = Control::new(oid::control::MANAGE_DSA_IT);
-    assert!(matches!(operate("b", &[manage, manage]), 2 | 0));
-    assert!(matches!(operate("c", &vec![manage; 1000]), 2 | 11 | 53));
+    assert_matches!(operate("b", &[manage, manage]), 2 | 0);
+    assert_matches!(operate("c", &vec![manage; 1000]), 2 | 11 | 53);
     assert_eq!(client.who_am_i().expect("a connection"), format!("dn:{ADMIN_DN}"));
 }
 
@@ -146,7 +147,7 @@ fn t40_rfc4513_5_1_binds() {
     let mut user = Client::connect(cluster().nodes[0].ldap).expect("a ready node");
     user.bind(&dn, "").expect("a connection").is(53);
     let outcome = user.bind("", "pw").expect("a connection");
-    assert!(matches!(outcome.code, 49 | 53 | 48), "{outcome:?}");
+    assert_matches!(outcome.code, 49 | 53 | 48, "{outcome:?}");
     let absent = user.bind(&format!("cn=absent,{base}"), "right").expect("a connection").is(49);
     let wrong = user.bind(&dn, "wrong").expect("a connection").is(49);
     assert_eq!(absent, wrong, "the two must not be told apart");
@@ -269,7 +270,7 @@ fn rfc3062_password_modify() {
     modify(&mut user, PasswordModifyRequest { user: None, old_password: None, new_password: Some(b"old") }).ok();
     let wrong =
         modify(&mut user, PasswordModifyRequest { user: None, old_password: Some(b"no"), new_password: Some(b"new") });
-    assert!(matches!(wrong.code, 49 | 53), "{wrong:?}");
+    assert_matches!(wrong.code, 49 | 53, "{wrong:?}");
     // Modify cannot remove the administrator's password, or change that of a missing entry.
     client.modify(ADMIN_DN, &[(Delete, "userPassword", &["x"])]).expect("a connection").is(16);
     client.modify(ADMIN_DN, &[(Delete, "userPassword", &[])]).expect("a connection").is(53);
@@ -304,7 +305,7 @@ fn schema_violations_have_their_codes() {
     assert_eq!(add("cn=a", &[("objectClass", &["person"]), ("cn", &["a"]), ("sn", &["x"]), ("mail", &["x"])]), 65);
     assert_eq!(add("cn=a", &[("objectClass", &["person"]), ("cn", &["a"]), ("sn", &["x"]), ("nosuch", &["x"])]), 17);
     let nosuch = add("cn=a", &[("objectClass", &["nosuch"]), ("cn", &["a"])]);
-    assert!(matches!(nosuch, 21 | 65), "{nosuch}");
+    assert_matches!(nosuch, 21 | 65, "{nosuch}");
     assert_eq!(add("cn=a", &[("cn", &["a"])]), 65, "no object class");
     assert_eq!(
         add(
@@ -331,7 +332,7 @@ fn schema_violations_have_their_codes() {
     let dn = person(&mut client, &base, "rdn", &[]);
     client.modify(&dn, &[(Delete, "cn", &["rdn"])]).expect("a connection").is(67);
     let structural = client.modify(&dn, &[(Replace, "objectClass", &["device"])]).expect("a connection");
-    assert!(matches!(structural.code, 69 | 65), "{structural:?}");
+    assert_matches!(structural.code, 69 | 65, "{structural:?}");
 }
 
 #[test]

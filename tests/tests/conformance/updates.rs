@@ -1,6 +1,7 @@
 //! Adds, modifications, renames and deletions.
 
 use super::*;
+use std::assert_matches;
 
 #[test]
 fn t15_rfc4511_4_6_replace_delete_and_add() {
@@ -60,7 +61,7 @@ fn t19_rfc4525_increment() {
     client.modify(&dn, &[(Increment, "testSubInteger", &["1"])]).expect("a connection").ok();
     assert_eq!(read(&mut client, &dn, "testSubInteger"), ["42"]);
     let outcome = client.modify(&dn, &[(Increment, "sn", &["1"])]).expect("a connection");
-    assert!(matches!(outcome.code, 19 | 21), "{outcome:?}");
+    assert_matches!(outcome.code, 19 | 21, "{outcome:?}");
     client.modify(&dn, &[(Increment, "testInteger", &["1"])]).expect("a connection").is(16);
     client.modify(&dn, &[(Replace, "testSubInteger", &["9223372036854775807"])]).expect("a connection").ok();
     let outcome = client.modify(&dn, &[(Increment, "testSubInteger", &["1"])]).expect("a connection");
@@ -88,7 +89,7 @@ fn t21_rfc4511_4_9_old_rdn_values_and_indexes() {
     let dn = add(&mut client, "t21d");
     // sn is required, so deleting the old value must be refused and change nothing.
     let outcome = client.modify_dn(&dn, "cn=t21dc", true, None).expect("a connection");
-    assert!(matches!(outcome.code, 65), "{outcome:?}");
+    assert_matches!(outcome.code, 65, "{outcome:?}");
     assert_eq!(hits(&mut client, &base, "(cn=t21da)"), 1);
     client.modify_dn(&dn, "cn=t21dc+sn=new", true, None).expect("a connection").ok();
     assert_eq!(hits(&mut client, &base, "(cn=t21da)"), 0);
@@ -112,7 +113,7 @@ fn rfc4511_4_9_a_subtree_moves_with_its_root() {
     let found = client.search(&search(&base, "(cn=child)")).expect("a connection").ok();
     assert_eq!(found.dns(), [format!("cn=child,ou=moved,ou=to,{base}")]);
     let outcome = client.modify_dn(&to, "ou=to", true, Some(&format!("ou=moved,{to}"))).expect("a connection");
-    assert!(matches!(outcome.code, 53 | 64 | 80), "moved under itself: {outcome:?}");
+    assert_matches!(outcome.code, 53 | 64 | 80, "moved under itself: {outcome:?}");
 }
 
 #[test]
@@ -121,7 +122,7 @@ fn t22_rfc4512_2_3_1_an_rdn_cannot_repeat_a_type() {
     let outcome = client
         .add(&format!("cn=a+cn=b,{base}"), &[("objectClass", &["person"]), ("cn", &["a", "b"]), ("sn", &["x"])])
         .expect("a connection");
-    assert!(matches!(outcome.code, 34 | 64), "{outcome:?}");
+    assert_matches!(outcome.code, 34 | 64, "{outcome:?}");
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn t24_a_naming_attribute_needs_an_equality_rule() {
     let (mut client, base) = place("T24");
     let dn = person(&mut client, &base, "t24", &[("testNoMatching", &["x"])]);
     let outcome = client.modify_dn(&dn, "testNoMatching=x", false, None).expect("a connection");
-    assert!(matches!(outcome.code, 34 | 64), "{outcome:?}");
+    assert_matches!(outcome.code, 34 | 64, "{outcome:?}");
     assert_eq!(hits(&mut client, &base, "(cn=t24)"), 1);
 }
 

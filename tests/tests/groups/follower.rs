@@ -1,5 +1,6 @@
 //! A client for content synchronisation and persistent search.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
@@ -61,7 +62,7 @@ impl Follower {
     pub fn follow(&mut self, search: &Search) -> i32 {
         let id = self.sync(search, SyncMode::RefreshAndPersist);
         let (_, end) = self.refresh(id);
-        assert!(matches!(end, Event::DeletePhaseDone | Event::PresentPhaseDone), "{end:?}");
+        assert_matches!(end, Event::DeletePhaseDone | Event::PresentPhaseDone);
         id
     }
 

@@ -1,5 +1,6 @@
 //! Clients on all nodes allocate numbers at the same time.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use bindery_tests::client::{Client, search};
@@ -33,7 +34,7 @@ fn take_from_pool(client: &mut Client) -> String {
         number = client.search(&search(POOL, "(cn=*)")).unwrap().ok().entries[0].values("uidNumber").remove(0);
         let next = (number.parse::<u32>().unwrap() + 1).to_string();
         let outcome = client.modify(POOL, &[(Delete, "uidNumber", &[&number]), (Add, "uidNumber", &[&next])]).unwrap();
-        assert!(matches!(outcome.code, 0 | 16), "{outcome:?}");
+        assert_matches!(outcome.code, 0 | 16, "{outcome:?}");
         outcome.code == 0
     });
     number

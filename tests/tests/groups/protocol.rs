@@ -1,5 +1,6 @@
 //! What a client sees when it follows changes.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, Search, search};
@@ -155,14 +156,14 @@ fn a_follower_sees_only_what_it_may_read() {
     let mut anonymous = Follower::new(Client::connect(cluster.nodes[0].ldap).unwrap());
     anonymous.cookie = follower.cookie.clone();
     let refused = anonymous.sync(&people(), RefreshAndPersist);
-    assert!(matches!(anonymous.next(refused), Done(32 | 50)));
+    assert_matches!(anonymous.next(refused), Done(32 | 50));
 
     with_file(&cluster.nodes[0], &["access", "set"], &rules.replace("hidden", "shown"));
     follower.expect(id, [Done(4096)]);
     let id = follower.sync(&people(), RefreshAndPersist);
     follower.expect(id, [Sync(Add, dn("a")), PresentPhaseDone]);
     writer.delete(&dn("a")).unwrap().ok();
-    assert!(matches!(follower.next(id), Done(1..)), "the search must end with its account");
+    assert_matches!(follower.next(id), Done(1..), "the search must end with its account");
 }
 
 #[test]

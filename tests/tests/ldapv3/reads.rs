@@ -13,6 +13,7 @@ use bindery_wire::extended::write_cancel;
 use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ExtendedRequest;
 use bindery_wire::{Limits, Request};
+use std::assert_matches;
 
 use crate::support::{Site, admin, entry};
 
@@ -96,7 +97,7 @@ pub fn account_usability(site: &mut Site<'_>) {
     let found = people_with(site, Asked::flag(control::ACCOUNT_USABILITY));
     let states: Vec<_> = found.entry_controls.iter().map(|(_, own)| AccountUsability::decode(own).unwrap()).collect();
     assert_eq!(states[0], AccountUsability::Available { seconds_before_expiration: -1 });
-    assert!(matches!(states[1], AccountUsability::NotAvailable { inactive: true, expired: false, .. }), "{states:?}");
+    assert_matches!(states[1], AccountUsability::NotAvailable { inactive: true, expired: false, .. }, "{states:?}");
 }
 
 pub fn content_sync(site: &mut Site<'_>) {
@@ -120,7 +121,7 @@ pub fn persistent_search(site: &mut Site<'_>) {
     site.replace(&[], "cy", "sn", &["Later"]).ok();
     let bytes = client.receive().unwrap();
     let message = ResponseMessage::decode(&bytes, &Limits::DEFAULT).unwrap();
-    assert!(matches!(message.response, Response::SearchEntry(own) if own.dn == site.dn("cy").as_bytes()));
+    assert_matches!(message.response, Response::SearchEntry(own) if own.dn == site.dn("cy").as_bytes());
 }
 
 pub fn cancel(site: &mut Site<'_>) {

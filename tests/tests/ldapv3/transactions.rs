@@ -1,5 +1,6 @@
 //! Transactions (RFC 5805) change everything or nothing.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -155,7 +156,7 @@ fn a_tree_delete_spares_an_entry_that_takes_its_name_meanwhile() {
     let (swapped, deleted) = (transaction(&mut client, true, swap).unwrap(), delete.unwrap());
     // On a busy machine, the deletion can end first.
     let codes = (swapped.code, deleter.receive_outcome(deleted).unwrap().code, found(node, "(uid=new)"));
-    assert!(matches!(codes, (0, 32, Some(1)) | (32, 0, Some(0))), "{codes:?}");
+    assert_matches!(codes, (0, 32, Some(1)) | (32, 0, Some(0)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! A lost quorum, and the addresses of new members.
 
+use std::assert_matches;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
@@ -35,7 +36,7 @@ fn u16_without_a_quorum_clients_get_their_answer_within_two_seconds() {
         scope.spawn(|| promptly(|| user.extended(PASSWORD_MODIFY, None)).is(51));
         scope.spawn(|| promptly(|| Ok(reader.search(&search(SUFFIX, "(uid=u0)").strict())?.outcome)).is(52));
         // The first write may still reach the leader's socket.
-        assert!(matches!(promptly(|| describe("in flight")).code, 51 | 52));
+        assert_matches!(promptly(|| describe("in flight")).code, 51 | 52);
         eventually(node, |node| answers(node, "/ready?write", 503, ""));
         promptly(|| describe("refused")).is(51);
     });

@@ -311,6 +311,7 @@ impl Union {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::assert_matches;
     use std::collections::BTreeSet;
 
     fn ids() -> impl Strategy<Value = BTreeSet<u64>> {
@@ -355,7 +356,7 @@ mod tests {
             union.add_chunk(3, Container::from_sorted(&list(key)));
             all.extend(list(key));
         }
-        assert!(matches!(union.chunks[&3], Container::Bitmap(_)), "merging arrays takes quadratic time");
+        assert_matches!(union.chunks[&3], Container::Bitmap(_), "merging arrays takes quadratic time");
         let IdSet::Chunks(chunks) = union.finish() else { panic!("a list of {} ids", all.len()) };
         assert_eq!(chunks, [(3, Container::Array(all.into_iter().collect()))]);
     }

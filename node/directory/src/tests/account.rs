@@ -5,6 +5,7 @@ use crate::change::op::account;
 use crate::command::ChangeKind::{Add, Delete, Replace};
 use crate::command::{BindVerdict, Operation, PasswordEvent, SetSetting};
 use crate::error::OpErrorKind::{ConstraintViolation, InsufficientAccess};
+use std::assert_matches;
 
 const POLICY: &str = "cn=default,dc=example,dc=com";
 const ADA: &str = "uid=ada,dc=example,dc=com";
@@ -236,7 +237,7 @@ fn a_load_preserves_account_state() {
         ("pwdHistory", &["20200101000000Z#1.3.6.1.4.1.1466.115.121.1.40#9#{SSHA}old"]),
     ];
     let dn = "cn=b,dc=example,dc=com";
-    assert!(matches!(node.block(ExistingMode::Error, &[(dn, &kept)]), Reply::Done(_)));
+    assert_matches!(node.block(ExistingMode::Error, &[(dn, &kept)]), Reply::Done(_));
     for (attribute, values) in kept {
         assert_eq!(node.values(dn, attribute), values, "{attribute}");
     }

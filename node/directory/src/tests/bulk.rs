@@ -15,6 +15,7 @@ use crate::whole::bulk::{Checker, Entries, Joiner, Problem, Resolver, SortSpace}
 use crate::whole::bundle::{self, Framer, PARTS_MAX};
 use bindery_model::ldif::AttributeLine;
 use bindery_store::TreeId;
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -471,7 +472,7 @@ fn a_bundle_of_another_load_or_with_settings_is_refused() {
     let made = make(&mut node, &people(10), 1);
     let mut writer = node.directory.begin_load(made.terms.position.index + 1).unwrap();
     writer.chunk(&made.bytes).unwrap();
-    assert!(matches!(writer.finish(), Err(DirectoryError::Bundle(_))));
+    assert_matches!(writer.finish(), Err(DirectoryError::Bundle(_)));
     let mut framer = crate::whole::load_store::framer(5);
     let mut bytes = bundle::head(1);
     let mut emit = |items: &mut Vec<u8>| -> Result<(), DirectoryError> {
@@ -483,8 +484,8 @@ fn a_bundle_of_another_load_or_with_settings_is_refused() {
     bytes.extend_from_slice(&bundle::tail());
     let mut writer = node.directory.begin_load(5).unwrap();
     writer.chunk(&bytes).unwrap();
-    assert!(matches!(writer.finish(), Err(DirectoryError::Bundle(_))));
-    assert!(matches!(node.directory.begin_load(5).unwrap().finish(), Err(DirectoryError::Bundle(_))));
+    assert_matches!(writer.finish(), Err(DirectoryError::Bundle(_)));
+    assert_matches!(node.directory.begin_load(5).unwrap().finish(), Err(DirectoryError::Bundle(_)));
     // Opening the directory removes an incomplete staging store.
     let Node { directory, folder, .. } = node;
     drop(directory);

@@ -6,6 +6,7 @@ use crate::change::op::delete;
 use crate::change::op::modify;
 use crate::command::ChangeKind::{Add, Delete, Increment, Replace};
 use OpErrorKind::*;
+use std::assert_matches;
 
 const PEOPLE: &str = "ou=people,dc=example,dc=com";
 
@@ -72,7 +73,7 @@ fn rfc4511_4_7_add_refusals() {
         AttributeOrValueExists
     );
     // T22, T24: an RDN must not repeat an attribute type.
-    assert!(matches!(add("ou=a+ou=b", &[("objectClass", &["organizationalUnit"])]), NamingViolation | InvalidDnSyntax));
+    assert_matches!(add("ou=a+ou=b", &[("objectClass", &["organizationalUnit"])]), NamingViolation | InvalidDnSyntax);
     node.check();
 }
 
@@ -229,10 +230,10 @@ fn rfc4511_4_6_modify_refusals() {
     assert_eq!(modify((Add, "preferredLanguage", &["de", "en"])), ConstraintViolation);
     assert_eq!(modify((Add, "manager", &["not a dn"])), InvalidAttributeSyntax);
     assert_eq!(modify((Replace, "objectClass", &["organizationalUnit"])), ObjectClassViolation);
-    assert!(matches!(
+    assert_matches!(
         modify((Replace, "objectClass", &["person", "uidObject"])),
         ObjectClassModsProhibited | ObjectClassViolation
-    ));
+    );
     assert_eq!(kind(node.modify("", &[(Add, "cn", &["x"])])), UnwillingToPerform);
     node.check();
 }

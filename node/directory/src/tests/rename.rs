@@ -2,6 +2,7 @@
 
 use super::*;
 use OpErrorKind::*;
+use std::assert_matches;
 
 fn role(node: &mut Node, dn: &str) {
     node.add(dn, &[("objectClass", &["organizationalRole"])]).unwrap();
@@ -40,11 +41,11 @@ fn rfc4511_4_9_refusals() {
     assert_eq!(rename(a, "uid=x", None), ObjectClassViolation);
     assert_eq!(rename(a, "nosuch=x", None), InvalidDnSyntax);
     assert_eq!(rename(a, "ou=x,ou=y", None), InvalidDnSyntax);
-    assert!(matches!(rename(a, "entryUUID=x", None), NamingViolation | ConstraintViolation));
+    assert_matches!(rename(a, "entryUUID=x", None), NamingViolation | ConstraintViolation);
     // T24: an RDN attribute needs an equality rule.
-    assert!(matches!(rename(a, "jpegPhoto=x", None), NamingViolation | InvalidDnSyntax));
+    assert_matches!(rename(a, "jpegPhoto=x", None), NamingViolation | InvalidDnSyntax);
     // T22: an RDN must not repeat an attribute type.
-    assert!(matches!(rename(a, "ou=x+ou=y", None), NamingViolation | InvalidDnSyntax));
+    assert_matches!(rename(a, "ou=x+ou=y", None), NamingViolation | InvalidDnSyntax);
     assert_eq!(node.values(a, "ou"), ["a"]);
     node.check();
 }

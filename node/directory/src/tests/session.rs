@@ -11,6 +11,7 @@ use crate::state::applied::Applied;
 use crate::state::session::{RESULTS_BYTES_MAX, RESULTS_MAX};
 use crate::tree::tables;
 use crate::whole::snapshot::Restore;
+use std::assert_matches;
 
 const PARENT: &str = "dc=example,dc=com";
 
@@ -36,7 +37,7 @@ fn a_retried_command_is_applied_once_and_gets_the_same_reply() {
     let session = opened(&mut node, "node1", 1);
     let first = add_ou(&node, "a", Once { session, sequence: 1, answered: 0, follows: false });
     let done = node.apply_payload(first.clone());
-    assert!(matches!(done, Reply::Done(_)), "{done:?}");
+    assert_matches!(done, Reply::Done(_));
     let children = node.children(PARENT);
     // Another write is applied before the retry.
     let second = add_ou(&node, "b", Once { session, sequence: 2, answered: 0, follows: false });

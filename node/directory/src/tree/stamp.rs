@@ -119,6 +119,7 @@ pub fn entry_uuid(random: &[u8; 16], ordinal: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn rfc4517_3_3_13_generalized_time() {
@@ -137,7 +138,7 @@ mod tests {
         let uuid = entry_uuid(&[7; 16], 0);
         assert_eq!(uuid.len(), 36);
         assert_eq!(uuid.as_bytes()[14], b'4');
-        assert!(matches!(uuid.as_bytes()[19], b'8' | b'9' | b'a' | b'b'));
+        assert_matches!(uuid.as_bytes()[19], b'8' | b'9' | b'a' | b'b');
         assert_ne!(uuid, entry_uuid(&[7; 16], 1));
     }
 }

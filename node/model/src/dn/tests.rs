@@ -1,4 +1,5 @@
 use proptest::prelude::*;
+use std::assert_matches;
 
 use super::*;
 use crate::schema::Schema;
@@ -92,8 +93,8 @@ fn rfc4514_3_refused() {
     ] {
         assert!(Dn::parse(text).is_err(), "{text:?}");
     }
-    assert!(matches!(Dn::parse("cn=a,".repeat(1_001) + "dc=x"), Err(DnError::TooLarge { .. })));
-    assert!(matches!(Dn::parse(vec![b'a'; MAX_DN_BYTES + 1]), Err(DnError::TooLarge { .. })));
+    assert_matches!(Dn::parse("cn=a,".repeat(1_001) + "dc=x"), Err(DnError::TooLarge { .. }));
+    assert_matches!(Dn::parse(vec![b'a'; MAX_DN_BYTES + 1]), Err(DnError::TooLarge { .. }));
 }
 
 #[test]
@@ -123,23 +124,23 @@ fn t03_escaped_spaces() {
 
 #[test]
 fn t22_one_type_twice_in_an_rdn() {
-    assert!(matches!(Dn::parse("cn=a+cn=b,dc=x"), Err(DnError::DuplicateType(_))));
-    assert!(matches!(Dn::parse("cn=a+CN=a,dc=x"), Err(DnError::DuplicateType(_))));
+    assert_matches!(Dn::parse("cn=a+cn=b,dc=x"), Err(DnError::DuplicateType(_)));
+    assert_matches!(Dn::parse("cn=a+CN=a,dc=x"), Err(DnError::DuplicateType(_)));
     // Only the schema can tell that two names refer to the same type.
     let dn = Dn::parse("cn=a+commonName=b,dc=x").unwrap();
-    assert!(matches!(dn.normalize(&Schema::shipped()), Err(DnError::DuplicateType(_))));
+    assert_matches!(dn.normalize(&Schema::shipped()), Err(DnError::DuplicateType(_)));
     let dn = Dn::parse("cn=a+2.5.4.3=b,dc=x").unwrap();
-    assert!(matches!(dn.normalize(&Schema::shipped()), Err(DnError::DuplicateType(_))));
+    assert_matches!(dn.normalize(&Schema::shipped()), Err(DnError::DuplicateType(_)));
 }
 
 #[test]
 fn t24_naming_attribute_without_equality_rule() {
     let schema = Schema::shipped();
     let normalize = |text: &str| Dn::parse(text).unwrap().normalize(&schema);
-    assert!(matches!(normalize("jpegPhoto=a,dc=x"), Err(DnError::NoEqualityRule(_))));
-    assert!(matches!(normalize("nosuch=a,dc=x"), Err(DnError::UnknownType(_))));
-    assert!(matches!(normalize("uidNumber=x,dc=x"), Err(DnError::Value { .. })));
-    assert!(matches!(normalize("cn=\\FF,dc=x"), Err(DnError::Value { .. })));
+    assert_matches!(normalize("jpegPhoto=a,dc=x"), Err(DnError::NoEqualityRule(_)));
+    assert_matches!(normalize("nosuch=a,dc=x"), Err(DnError::UnknownType(_)));
+    assert_matches!(normalize("uidNumber=x,dc=x"), Err(DnError::Value { .. }));
+    assert_matches!(normalize("cn=\\FF,dc=x"), Err(DnError::Value { .. }));
 }
 
 #[test]
@@ -238,7 +239,7 @@ fn deeply_nested_dns_are_refused_before_they_overflow_the_stack() {
         let nested = |levels| Dn::parse(attribute.repeat(levels) + "cn=a").unwrap().normalize(&schema);
         assert!(nested(8).is_ok());
         for levels in [9, 60_000 / attribute.len()] {
-            assert!(matches!(nested(levels), Err(DnError::TooLarge { .. })), "{levels}");
+            assert_matches!(nested(levels), Err(DnError::TooLarge { .. }), "{levels}");
         }
     }
 }

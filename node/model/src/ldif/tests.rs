@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::borrow::Cow;
 
 use proptest::prelude::*;
@@ -60,13 +61,13 @@ fn t41_empty_attribute_type_names_its_line() {
     let error = error(b"# c\n c\nversion: 1\ndn: cn=a\ncn: a\n:v\n\n");
     assert_eq!(error.line, 6);
     assert_eq!(error.dn.as_deref(), Some("cn=a"));
-    assert!(matches!(error.kind, LdifErrorKind::EmptyAttributeType));
+    assert_matches!(error.kind, LdifErrorKind::EmptyAttributeType);
 }
 
 #[test]
 fn t41_url_refused() {
     let error = error(b"dn: cn=a\njpegPhoto:< file:///etc/passwd\n");
-    assert!(matches!(error.kind, LdifErrorKind::UrlRefused));
+    assert_matches!(error.kind, LdifErrorKind::UrlRefused);
     assert_eq!(error.line, 2);
 }
 
@@ -121,7 +122,7 @@ fn oversized_records_are_skipped_within_bounds() {
     text.extend_from_slice(b"\nsn: x\n\ndn: cn=b\ncn: b\n");
     let mut reader = Reader::with_max_record_bytes(&text[..], 1000);
     let error = reader.next_record().unwrap_err();
-    assert!(matches!(error.kind, LdifErrorKind::RecordTooLarge { limit: 1000 }));
+    assert_matches!(error.kind, LdifErrorKind::RecordTooLarge { limit: 1000 });
     assert_eq!(error.line, 2);
     let record = reader.next_record().unwrap().unwrap();
     assert_eq!((&*record.dn, record.line), ("cn=b", 5));
@@ -149,7 +150,7 @@ fn byte_order_mark_and_white_space_lines() {
     assert_eq!(entries(b"\xef\xbb\xbfdn: cn=a\ncn: a\n\n   \n\ndn: cn=b\ncn: b\n").len(), 2);
     assert!(entries(b"").is_empty());
     assert!(entries(b"version: 1\n\n# only comments\n").is_empty());
-    assert!(matches!(error(b"version: 2\ndn: cn=a\ncn: a\n").kind, LdifErrorKind::UnknownVersion(_)));
+    assert_matches!(error(b"version: 2\ndn: cn=a\ncn: a\n").kind, LdifErrorKind::UnknownVersion(_));
 }
 
 #[test]

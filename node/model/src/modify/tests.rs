@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
@@ -56,14 +57,14 @@ fn t15_replace_delete_add() {
         apply_modifications(&mut changed, [modification(schema, op, text, values)], schema).map(|()| changed)
     };
     assert_eq!(one(Replace, "title", &[]).unwrap(), before);
-    assert!(matches!(one(Delete, "title", &[]), Err(ModifyError::NoSuchAttribute { .. })));
-    assert!(matches!(one(Delete, "title", &["x"]), Err(ModifyError::NoSuchAttribute { .. })));
-    assert!(matches!(one(Delete, "cn", &["a b", "c"]), Err(ModifyError::NoSuchValue { index: 2, .. })));
-    assert!(matches!(one(Delete, "cn", &["a b", "A B"]), Err(ModifyError::NoSuchValue { index: 2, .. })));
-    assert!(matches!(one(Add, "cn", &["c", "a b"]), Err(ModifyError::ValueExists { index: 2, .. })));
-    assert!(matches!(one(Add, "title", &["T", "t"]), Err(ModifyError::ValueExists { index: 2, .. })));
-    assert!(matches!(one(Replace, "title", &["T", "t"]), Err(ModifyError::ValueExists { .. })));
-    assert!(matches!(one(Add, "title", &[]), Err(ModifyError::NoValues { .. })));
+    assert_matches!(one(Delete, "title", &[]), Err(ModifyError::NoSuchAttribute { .. }));
+    assert_matches!(one(Delete, "title", &["x"]), Err(ModifyError::NoSuchAttribute { .. }));
+    assert_matches!(one(Delete, "cn", &["a b", "c"]), Err(ModifyError::NoSuchValue { index: 2, .. }));
+    assert_matches!(one(Delete, "cn", &["a b", "A B"]), Err(ModifyError::NoSuchValue { index: 2, .. }));
+    assert_matches!(one(Add, "cn", &["c", "a b"]), Err(ModifyError::ValueExists { index: 2, .. }));
+    assert_matches!(one(Add, "title", &["T", "t"]), Err(ModifyError::ValueExists { index: 2, .. }));
+    assert_matches!(one(Replace, "title", &["T", "t"]), Err(ModifyError::ValueExists { .. }));
+    assert_matches!(one(Add, "title", &[]), Err(ModifyError::NoValues { .. }));
     assert_eq!(values(schema, &one(Delete, "commonName", &["a b"]).unwrap(), "cn"), Vec::<String>::new());
     assert_eq!(values(schema, &one(Delete, "cn", &[]).unwrap(), "cn;lang-en"), ["x"]);
     assert_eq!(values(schema, &one(Add, "cn;LANG-en", &["y"]).unwrap(), "cn;lang-en"), ["x", "y"]);
@@ -83,13 +84,13 @@ fn many_values_are_compared_by_hash_with_the_same_results() {
         Ok(())
     };
     apply(&mut changed, Add, &names).unwrap();
-    assert!(matches!(apply(&mut changed, Add, &names[50..]), Err(ModifyError::ValueExists { index: 1, .. })));
+    assert_matches!(apply(&mut changed, Add, &names[50..]), Err(ModifyError::ValueExists { index: 1, .. }));
     apply(&mut changed, Delete, &names[..50]).unwrap();
     assert_eq!(values(schema, &changed, "description"), names[50..]);
     let missing: Vec<&str> = names[45..].to_vec();
-    assert!(matches!(apply(&mut changed, Delete, &missing), Err(ModifyError::NoSuchValue { index: 1, .. })));
+    assert_matches!(apply(&mut changed, Delete, &missing), Err(ModifyError::NoSuchValue { index: 1, .. }));
     let twice: Vec<&str> = names.iter().chain([&"VALUE 7"]).copied().collect();
-    assert!(matches!(apply(&mut changed, Replace, &twice), Err(ModifyError::ValueExists { index: 101, .. })));
+    assert_matches!(apply(&mut changed, Replace, &twice), Err(ModifyError::ValueExists { index: 101, .. }));
     apply(&mut changed, Delete, &names[50..]).unwrap();
     assert_eq!(changed, Entry::new());
 }
@@ -130,15 +131,15 @@ fn t19_rfc4525_increment() {
     assert_eq!(increment("testIntegerSub", "41", &["1"]).unwrap(), "42");
     assert_eq!(increment("uidNumber", "5", &["-10"]).unwrap(), "-5");
     assert_eq!(increment("testInteger", "9223372036854775807", &["1"]).unwrap(), "9223372036854775808");
-    assert!(matches!(increment("cn", "5", &["1"]), Err(ModifyError::NotInteger { .. })));
-    assert!(matches!(increment("testInteger", "5", &["x"]), Err(ModifyError::NotInteger { .. })));
-    assert!(matches!(increment("testInteger", "5", &["1", "2"]), Err(ModifyError::NotOneIncrement { .. })));
-    assert!(matches!(increment("testInteger", "5", &[]), Err(ModifyError::NotOneIncrement { .. })));
+    assert_matches!(increment("cn", "5", &["1"]), Err(ModifyError::NotInteger { .. }));
+    assert_matches!(increment("testInteger", "5", &["x"]), Err(ModifyError::NotInteger { .. }));
+    assert_matches!(increment("testInteger", "5", &["1", "2"]), Err(ModifyError::NotOneIncrement { .. }));
+    assert_matches!(increment("testInteger", "5", &[]), Err(ModifyError::NotOneIncrement { .. }));
     let longest = "9".repeat(increment::MAX_DIGITS);
-    assert!(matches!(increment("testInteger", &longest, &["1"]), Err(ModifyError::TooManyDigits { .. })));
+    assert_matches!(increment("testInteger", &longest, &["1"]), Err(ModifyError::TooManyDigits { .. }));
     let mut without = entry(schema, &[("cn", "x")]);
     let absent = apply_modifications(&mut without, [modification(schema, Increment, "testInteger", &["1"])], schema);
-    assert!(matches!(absent, Err(ModifyError::NoSuchAttribute { .. })));
+    assert_matches!(absent, Err(ModifyError::NoSuchAttribute { .. }));
 }
 
 #[test]
@@ -147,7 +148,7 @@ fn t10_a_superclass_can_be_added_and_deleted() {
     let mut changed = entry(schema, &[("objectClass", "inetOrgPerson"), ("cn", "a"), ("sn", "b")]);
     let before = changed.clone();
     let absent = [modification(schema, Delete, "objectClass", &["person"])];
-    assert!(matches!(apply_modifications(&mut changed, absent, schema), Err(ModifyError::NoSuchValue { .. })));
+    assert_matches!(apply_modifications(&mut changed, absent, schema), Err(ModifyError::NoSuchValue { .. }));
     apply_modifications(&mut changed, [modification(schema, Add, "objectClass", &["person"])], schema).unwrap();
     // The OID and the name refer to the same class.
     apply_modifications(&mut changed, [modification(schema, Delete, "objectClass", &["2.5.6.6"])], schema).unwrap();
@@ -163,7 +164,7 @@ fn without_an_equality_rule_bytes_are_compared() {
     let mut changed = entry(schema, &[("testNoRule", "a")]);
     apply_modifications(&mut changed, [modification(schema, Add, "testNoRule", &["A"])], schema).unwrap();
     let again = [modification(schema, Add, "testNoRule", &["a"])];
-    assert!(matches!(apply_modifications(&mut changed, again, schema), Err(ModifyError::ValueExists { .. })));
+    assert_matches!(apply_modifications(&mut changed, again, schema), Err(ModifyError::ValueExists { .. }));
     apply_modifications(&mut changed, [modification(schema, Delete, "testNoRule", &["a"])], schema).unwrap();
     assert_eq!(values(schema, &changed, "testNoRule"), ["A"]);
 }
@@ -173,7 +174,7 @@ fn no_user_modification() {
     let schema = schema();
     let mut changed = entry(schema, &[("cn", "a")]);
     let stamp = [modification(schema, Replace, "createTimestamp", &["20250101000000Z"])];
-    assert!(matches!(apply_modifications(&mut changed, stamp, schema), Err(ModifyError::NoUserModification { .. })));
+    assert_matches!(apply_modifications(&mut changed, stamp, schema), Err(ModifyError::NoUserModification { .. }));
 }
 
 #[test]
@@ -182,7 +183,7 @@ fn invalid_values() {
     let mut changed = entry(schema, &[("cn", "a")]);
     let bad = [modification(schema, Add, "uidNumber", &["1", "x"])];
     let error = apply_modifications(&mut changed, bad, schema).unwrap_err();
-    assert!(matches!(error, ModifyError::InvalidValue { index: 2, .. }));
+    assert_matches!(error, ModifyError::InvalidValue { index: 2, .. });
     assert!(error.to_string().starts_with("uidNumber: value 2"), "{error}");
 }
 

@@ -1,4 +1,5 @@
 use proptest::prelude::*;
+use std::assert_matches;
 
 use super::*;
 use crate::conformance::Structure;
@@ -439,9 +440,9 @@ fn t11_attribute_descriptions() {
         (&certificate, Some("userCertificate;binary".into()))
     );
     assert_eq!(parse("jpegPhoto;binary").unwrap(), parse("jpegPhoto").unwrap());
-    assert!(matches!(parse("nosuch"), Err(DescriptionError::UnknownType(_))));
+    assert_matches!(parse("nosuch"), Err(DescriptionError::UnknownType(_)));
     for text in ["", ";binary", "cn;", "cn;;a", "c n", "cn;a b", "*"] {
-        assert!(matches!(parse(text), Err(DescriptionError::Syntax(_))), "{text:?}");
+        assert_matches!(parse(text), Err(DescriptionError::Syntax(_)), "{text:?}");
     }
 }
 
@@ -474,15 +475,15 @@ fn rfc4512_2_4_structural_class() {
         "inetOrgPerson"
     );
     assert_eq!(check(&with(&["2.5.6.6"], &person)).unwrap(), "person");
-    assert!(matches!(check(&person), Err(SchemaViolation::NoObjectClass)));
-    assert!(matches!(check(&with(&["top"], &person)), Err(SchemaViolation::NoStructuralClass)));
-    assert!(matches!(check(&with(&["posixAccount"], &person)), Err(SchemaViolation::NoStructuralClass)));
-    assert!(matches!(check(&with(&["nosuch"], &person)), Err(SchemaViolation::UnknownObjectClass(_))));
-    assert!(matches!(check(&with(&["person", "device"], &person)), Err(SchemaViolation::TwoStructuralClasses(..))));
-    assert!(matches!(
+    assert_matches!(check(&person), Err(SchemaViolation::NoObjectClass));
+    assert_matches!(check(&with(&["top"], &person)), Err(SchemaViolation::NoStructuralClass));
+    assert_matches!(check(&with(&["posixAccount"], &person)), Err(SchemaViolation::NoStructuralClass));
+    assert_matches!(check(&with(&["nosuch"], &person)), Err(SchemaViolation::UnknownObjectClass(_)));
+    assert_matches!(check(&with(&["person", "device"], &person)), Err(SchemaViolation::TwoStructuralClasses(..)));
+    assert_matches!(
         check(&with(&["inetOrgPerson", "account"], &[("cn", "a"), ("sn", "b"), ("uid", "c")])),
         Err(SchemaViolation::TwoStructuralClasses(..))
-    ));
+    );
     let group = [("cn", "g"), ("gidNumber", "1"), ("memberUid", "a")];
     assert_eq!(check(&with(&["top", "posixGroup"], &group)).unwrap(), "posixGroup");
     let mut both = with(&["posixGroup", "groupOfNames"], &group);
@@ -503,26 +504,24 @@ fn rfc4512_2_4_attributes_and_values() {
             .is_ok()
     );
     assert!(check(&[("userCertificate;binary", "\x30")]).is_ok());
-    assert!(
-        matches!(check(&[("uidNumber", "1")]), Err(SchemaViolation::AttributeNotAllowed(name)) if name == "uidNumber")
-    );
+    assert_matches!(check(&[("uidNumber", "1")]), Err(SchemaViolation::AttributeNotAllowed(name)) if name == "uidNumber");
     assert!(check(&[("objectClass", "extensibleObject"), ("uidNumber", "1")]).is_ok());
-    assert!(matches!(check(&[("displayName", "a"), ("displayName", "b")]), Err(SchemaViolation::SingleValued(_))));
-    assert!(matches!(check(&[("mail", "é")]), Err(SchemaViolation::InvalidSyntax { index: 1, .. })));
-    assert!(matches!(check(&[("seeAlso", "nosuch=a")]), Err(SchemaViolation::InvalidSyntax { .. })));
-    assert!(matches!(
+    assert_matches!(check(&[("displayName", "a"), ("displayName", "b")]), Err(SchemaViolation::SingleValued(_)));
+    assert_matches!(check(&[("mail", "é")]), Err(SchemaViolation::InvalidSyntax { index: 1, .. }));
+    assert_matches!(check(&[("seeAlso", "nosuch=a")]), Err(SchemaViolation::InvalidSyntax { .. }));
+    assert_matches!(
         check(&[("title", "A  b"), ("title", " a B")]),
         Err(SchemaViolation::DuplicateValue { index: 2, .. })
-    ));
+    );
     assert!(check(&[("title", "a"), ("title;lang-en", "a")]).is_ok());
-    assert!(matches!(
+    assert_matches!(
         check(&[("seeAlso", "cn=a,dc=b"), ("seeAlso", "CN=A, DC=B")]),
         Err(SchemaViolation::DuplicateValue { .. })
-    ));
-    assert!(matches!(check(&[("objectClass", "INETORGPERSON")]), Err(SchemaViolation::DuplicateValue { .. })));
-    assert!(matches!(check(&[("jpegPhoto", "x"), ("jpegPhoto", "x")]), Err(SchemaViolation::DuplicateValue { .. })));
+    );
+    assert_matches!(check(&[("objectClass", "INETORGPERSON")]), Err(SchemaViolation::DuplicateValue { .. }));
+    assert_matches!(check(&[("jpegPhoto", "x"), ("jpegPhoto", "x")]), Err(SchemaViolation::DuplicateValue { .. }));
     let missing = structural(&schema, &[("objectClass", "person"), ("cn", "a")]);
-    assert!(matches!(missing, Err(SchemaViolation::MissingAttribute { attribute, .. }) if attribute == "sn"));
+    assert_matches!(missing, Err(SchemaViolation::MissingAttribute { attribute, .. }) if attribute == "sn");
 }
 
 #[test]

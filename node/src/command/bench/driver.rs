@@ -262,6 +262,7 @@ async fn names(plan: &Plan) -> Result<Vec<(u32, String)>, BenchError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
@@ -298,7 +299,7 @@ mod tests {
                 tokio::time::pause();
                 stream
             });
-            assert!(matches!(run(&plan, &mut Vec::new()).await, Err(BenchError::Stalled)));
+            assert_matches!(run(&plan, &mut Vec::new()).await, Err(BenchError::Stalled));
             tokio::time::resume();
         }
     }

@@ -265,6 +265,7 @@ impl Walk<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::Arc;
 
     use super::*;
@@ -305,7 +306,7 @@ mod tests {
             page::seal(leaf);
             std::fs::write(&path, file).unwrap();
             let error = open().verify().unwrap_err();
-            assert!(matches!(error, StoreError::Corrupt { what: "key outside the range of its node", .. }), "{error}");
+            assert_matches!(error, StoreError::Corrupt { what: "key outside the range of its node", .. }, "{error}");
         }
     }
 }

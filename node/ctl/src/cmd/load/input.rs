@@ -148,6 +148,7 @@ fn chunk(input: &mut impl Read) -> std::io::Result<Option<Bytes>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn chunk_sizes(mut input: impl Read) -> Vec<usize> {
         std::iter::from_fn(|| chunk(&mut input).unwrap()).map(|data| data.len()).collect()
@@ -192,9 +193,9 @@ mod tests {
         while let Some(request) = stream.blocking_recv() {
             messages.push(request.message.unwrap());
         }
-        assert!(matches!(&messages[0], load_request::Message::Begin(begin) if begin.dry_run));
-        assert!(matches!(&messages[1], load_request::Message::Data(data) if &data[..] == b"dn: dc=x\n"));
-        assert!(matches!(&messages[2], load_request::Message::End(_)));
+        assert_matches!(&messages[0], load_request::Message::Begin(begin) if begin.dry_run);
+        assert_matches!(&messages[1], load_request::Message::Data(data) if &data[..] == b"dn: dc=x\n");
+        assert_matches!(&messages[2], load_request::Message::End(_));
         assert_eq!(messages.len(), 3);
     }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 /// Generates sparse sets, dense sets and runs, to cover all three representations.
@@ -29,13 +30,13 @@ fn members(container: &Container) -> BTreeSet<u16> {
 fn appending_to_runs_keeps_the_smallest_form() {
     let mut values: Vec<u16> = (0..500).filter(|value| value % 50 != 7).collect();
     let mut container = Container::from_sorted(&values);
-    assert!(matches!(container, Container::Runs(_)));
+    assert_matches!(container, Container::Runs(_));
     for more in [&[500][..], &[502, 503, 505], &(600..1800).step_by(2).collect::<Vec<u16>>(), &[u16::MAX]] {
         assert_eq!(container.update(&[], more), (0, more.len()));
         values.extend(more);
         assert_eq!(container, Container::from_sorted(&values));
     }
-    assert!(matches!(container, Container::Array(_)));
+    assert_matches!(container, Container::Array(_));
 }
 
 #[test]

@@ -169,6 +169,7 @@ impl Merged<Ahead> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use std::sync::Arc;
 
     /// Yields `left` records, followed by an error if `fails` is set. Every hundredth record is
@@ -222,7 +223,7 @@ mod tests {
         let mut ahead = Ahead::new(Numbers::new(500, true, &alive)).unwrap();
         // The records just before the error may be lost.
         let error = (0..=500).find_map(|_| ahead.advance().err());
-        assert!(matches!(error, Some(StoreError::Full)), "{error:?}");
+        assert_matches!(error, Some(StoreError::Full));
         drop(ahead);
         for taken in [0, 1, 50, 900] {
             let mut ahead = Ahead::new(Numbers::new(u32::MAX, false, &alive)).unwrap();
