@@ -23,6 +23,9 @@ use crate::types::Member;
 
 /// The polling interval while waiting for a leader or for a transfer.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A change is not repeated in the last tenth of its time. If the deadline cut an attempt short,
+/// the outcome would be unknown, and the reason for all earlier failures would be lost.
+const LAST_ATTEMPT_DIVISOR: u32 = 10;
 /// How long a replaced leader has to answer. A healthy one learns of its successor in a heartbeat.
 const LAST_WORD_TIMEOUT: Duration = Duration::from_millis(500);
 /// Each election that the target of a transfer does not win stops writes. One with a slow disk may
@@ -98,6 +101,7 @@ impl Inner {
         let mut silent = None;
         // The terms whose leaders have failed to hand over to a named node.
         let mut terms = BTreeSet::new();
+        let last_start = deadline - deadline.saturating_duration_since(Instant::now()) / LAST_ATTEMPT_DIVISOR;
         let failure = loop {
             let running = match self.wait_running(deadline).await {
                 Ok(running) => running,
@@ -134,7 +138,7 @@ impl Inner {
                 Outcome::Done(id) => return Ok(id),
                 Outcome::Refused(why) | Outcome::Copied(why) => break ChangeError::Refused { why },
                 Outcome::Unknown(why) => return Err(ChangeError::Unknown { why }),
-                Outcome::NoLeader(why) if Instant::now() + POLL_INTERVAL >= deadline => {
+                Outcome::NoLeader(why) if Instant::now() + POLL_INTERVAL >= last_start => {
                     break ChangeError::NoLeader { why };
                 }
                 Outcome::NoLeader(_) => tokio::time::sleep(POLL_INTERVAL).await,

@@ -5,7 +5,9 @@ use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, Outcome, search};
+use bindery_tests::ports::free_port;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, signal};
+use bindery_tests::proxy::Proxy;
 use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;
@@ -134,7 +136,11 @@ fn a_leader_without_a_quorum_does_not_call_an_admission_refused() {
     let node = &cluster.nodes[leader];
     eventually(node, |node| text(&node.admin(&["status"])).contains(" isolated "));
     eventually(new, |new| text(&new.admin(&["status"])).contains("looking for its cluster"));
-    let output = node.admin(&["member", "add", "node4", &new.grpc.to_string()]);
+    // With slow attempts, the deadline would almost always fall into one.
+    let port = free_port();
+    let link = Proxy::new(port, new.grpc);
+    link.delay(100);
+    let output = node.admin(&["member", "add", "node4", &format!("127.0.0.1:{port}")]);
     fails(&output, "cannot reach a quorum");
     assert_eq!(output.status.code(), Some(3));
 }
