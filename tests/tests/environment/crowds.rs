@@ -103,6 +103,31 @@ fn scripts_behind_a_crowd_are_served_although_they_have_stopped_sending() {
 }
 
 #[test]
+fn a_write_is_served_although_the_response_before_it_cannot_be_sent() {
+    const SCRIPTS: usize = 6;
+    let cluster = loaded(ClusterOptions { tls: true, ..single() }, &people(SCRIPTS));
+    let node = &cluster.nodes[0];
+    let who_am_i = Request::Extended(ExtendedRequest { name: WHO_AM_I.as_bytes(), value: None });
+    for number in 0..SCRIPTS {
+        let mut script = match number % 2 {
+            0 => Client::connect(node.ldap).unwrap(),
+            _ => Client::ldaps(node.ldaps, &cluster.certificates().join("ca.crt")).unwrap(),
+        };
+        // With an unread response, closing the socket resets the connection.
+        script.send(&who_am_i, &[]).unwrap();
+        std::thread::sleep(Duration::from_millis(100));
+        script.send_bind(ADMIN_DN, ADMIN_PASSWORD).unwrap();
+        // The node should have read the bind, and still be hashing its password.
+        std::thread::sleep(Duration::from_millis(2 + number as u64));
+        let name = format!("u{number}");
+        script.send(&Request::Delete(DeleteRequest { dn: dn(&name).as_bytes() }), &[]).unwrap();
+        drop(script);
+        let mut admin = Client::admin(node.ldap).unwrap();
+        eventually(node, |_| admin.compare(&dn(&name), "uid", &name).unwrap().code == 32);
+    }
+}
+
+#[test]
 fn the_passwords_of_a_crowd_that_has_left_are_not_hashed() {
     assert_crowd_is_skipped(|node| node.ldap);
 }

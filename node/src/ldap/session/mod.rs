@@ -11,6 +11,7 @@ mod probe;
 mod search;
 mod stop;
 
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -72,9 +73,9 @@ const LEAN: Buffers = Buffers {
 enum End {
     /// The client closed the connection or sent Unbind.
     Closed,
-    /// A read or write timed out, or the connection was evicted.
+    /// A read or write did not complete, or the connection was evicted.
     Stalled,
-    /// The socket failed.
+    /// The socket has failed for good, so no later response can reach the client.
     Broken,
 }
 
@@ -240,7 +241,7 @@ impl Session {
     /// Serves all complete requests in the buffer and flushes the responses.
     async fn serve_received(&mut self) -> Result<Next, End> {
         self.connection.begin();
-        let (mut retry, mut flushed, mut has_sent_early) = (None, self.connection.began, false);
+        let (mut retry, mut flushed) = (None, self.connection.began);
         loop {
             // A client that pipelines searches can keep this loop running for ever, so discard
             // served requests here too.
@@ -318,7 +319,7 @@ impl Session {
             let is_full = self.connection.output.len() >= self.flush_threshold();
             if is_full || self.is_overdue(flushed) {
                 match self.flush().await {
-                    Ok(()) => has_sent_early |= !is_full,
+                    Ok(()) => {}
                     // Some scripts leave without reading, and still rely on their writes.
                     Err(End::Broken) if !is_full => {}
                     Err(end) => return Err(end),
@@ -343,9 +344,9 @@ impl Session {
             client_threads::keep_step().await;
         }
         match self.flush().await {
-            // The early responses may have caused the reset, and the socket may hold more writes.
-            Err(End::Broken) if has_sent_early => Ok(Next::Read),
-            sent => sent.map(|()| Next::Read),
+            // The socket may still hold the writes of a client that has left.
+            Ok(()) | Err(End::Broken) => Ok(Next::Read),
+            Err(end) => Err(end),
         }
     }
 
@@ -406,7 +407,10 @@ impl Session {
         };
         match written {
             Some(Ok(())) => {}
-            Some(Err(_)) => return Err(End::Broken),
+            Some(Err(error)) if matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) => {
+                return Err(End::Broken);
+            }
+            Some(Err(_)) => return Err(End::Stalled),
             None => {
                 self.connection.log_closing("the client does not read its responses");
                 return Err(End::Stalled);
