@@ -16,6 +16,8 @@ use crate::support::*;
 const CROWD: usize = 500;
 /// The connection limit of a node with 128 MiB.
 const LIMIT: usize = 614;
+const WHO_AM_I_REQUEST: Request<'static> =
+    Request::Extended(ExtendedRequest { name: WHO_AM_I.as_bytes(), value: None });
 
 fn connect(address: SocketAddr, count: usize) -> Vec<Client> {
     raise_file_limit();
@@ -80,8 +82,7 @@ fn scripts_behind_a_crowd_are_served_although_they_have_stopped_sending() {
     crowd[3].receive_outcome(1).unwrap().ok();
     // The pause makes the wait long on any machine.
     signal(node.pid(), Signal::STOP);
-    let who_am_i = Request::Extended(ExtendedRequest { name: WHO_AM_I.as_bytes(), value: None });
-    let sequels = [None, Some(Request::Unbind), Some(who_am_i)];
+    let sequels = [None, Some(Request::Unbind), Some(WHO_AM_I_REQUEST)];
     for (script, sequel) in scripts.iter_mut().zip(sequels.iter().cycle()) {
         if let Some(request) = sequel {
             script.send(request, &[]).unwrap();
@@ -107,14 +108,13 @@ fn a_write_is_served_although_the_response_before_it_cannot_be_sent() {
     const SCRIPTS: usize = 6;
     let cluster = loaded(ClusterOptions { tls: true, ..single() }, &people(SCRIPTS));
     let node = &cluster.nodes[0];
-    let who_am_i = Request::Extended(ExtendedRequest { name: WHO_AM_I.as_bytes(), value: None });
     for number in 0..SCRIPTS {
         let mut script = match number % 2 {
             0 => Client::connect(node.ldap).unwrap(),
             _ => Client::ldaps(node.ldaps, &cluster.certificates().join("ca.crt")).unwrap(),
         };
         // With an unread response, closing the socket resets the connection.
-        script.send(&who_am_i, &[]).unwrap();
+        script.send(&WHO_AM_I_REQUEST, &[]).unwrap();
         std::thread::sleep(Duration::from_millis(100));
         script.send_bind(ADMIN_DN, ADMIN_PASSWORD).unwrap();
         // The node should have read the bind, and still be hashing its password.

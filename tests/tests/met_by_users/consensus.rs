@@ -137,10 +137,9 @@ fn a_leader_without_a_quorum_does_not_call_an_admission_refused() {
     eventually(node, |node| text(&node.admin(&["status"])).contains(" isolated "));
     eventually(new, |new| text(&new.admin(&["status"])).contains("looking for its cluster"));
     // With slow attempts, the deadline would almost always fall into one.
-    let port = free_port();
-    let link = Proxy::new(port, new.grpc);
+    let link = Proxy::new(free_port(), new.grpc);
     link.delay(100);
-    let output = node.admin(&["member", "add", "node4", &format!("127.0.0.1:{port}")]);
+    let output = node.admin(&["member", "add", "node4", &link.address.to_string()]);
     fails(&output, "cannot reach a quorum");
     assert_eq!(output.status.code(), Some(3));
 }
