@@ -494,3 +494,37 @@ impl Directory {
         Ok(LoadWriter::new(load, self.begin_store(Source::Load)?))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::Node;
+    use bytes::Bytes;
+    use std::path::Path;
+    use std::{fs, sync::mpsc, thread};
+
+    #[test]
+    fn a_waiting_apply_runs_between_two_steps_of_a_compaction() {
+        let (mut node, mut overtaken) = (Node::new(), 0);
+        for _ in 0..20 {
+            let (entry, directory) = (node.entry(Bytes::new()), node.directory.clone());
+            node.log.push(entry.clone());
+            let (position, (sender, started)) = (entry.position, mpsc::channel());
+            let step = node.directory.0.usable.lock();
+            let apply = thread::spawn(move || {
+                sender.send(fs::read_link("/proc/thread-self").unwrap()).unwrap();
+                directory.apply(&[entry]).unwrap();
+            });
+            let stat = Path::new("/proc").join(started.recv().unwrap()).join("stat");
+            while !fs::read_to_string(&stat).unwrap().contains(") S ") {
+                thread::yield_now();
+            }
+            drop(step);
+            let next_step = node.directory.0.usable.lock();
+            overtaken += u32::from(node.directory.applied_position() != Some(position));
+            drop(next_step);
+            apply.join().unwrap();
+        }
+        // Rarely, the thread sleeps for something other than the writer lock.
+        assert!(overtaken <= 2, "{overtaken} of 20 were overtaken");
+    }
+}
