@@ -48,6 +48,17 @@ pub fn binary() -> &'static Path {
     })
 }
 
+/// Returns the argument for `env` that preloads `library` into [`binary`].
+///
+/// # Panics
+/// Panics if the binary is static. It would ignore the library, and the test would time out.
+pub fn preload(library: &str) -> String {
+    let listed = Command::new("ldd").arg(binary()).output().expect("ldd runs");
+    let is_dynamic = String::from_utf8_lossy(&listed.stdout).contains("libc.so");
+    assert!(is_dynamic, "{} is static, but this test preloads a library: use a plain build", binary().display());
+    format!("LD_PRELOAD={library}")
+}
+
 /// Returns the names of the `BINDERY_` variables that the test has inherited.
 fn inherited_variables() -> impl Iterator<Item = String> {
     std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| name.starts_with("BINDERY_"))

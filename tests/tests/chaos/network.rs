@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use bindery_tests::machines::Machines;
-use bindery_tests::process::ProcessCluster;
+use bindery_tests::process::{ProcessCluster, preload};
 use bindery_tests::support::edit_config;
 
 use crate::rig::{NODES, run};
@@ -52,7 +52,7 @@ pub fn use_names(cluster: &ProcessCluster) {
 }
 
 pub fn start(cluster: &mut ProcessCluster, node: usize) {
-    let mut command = on(cluster, node, "env LD_PRELOAD=../resolver.so BINDERY_LDAP__INSECURE=true");
+    let mut command = on(cluster, node, &format!("env {} BINDERY_LDAP__INSECURE=true", preload("../resolver.so")));
     command.current_dir(&cluster.nodes[node].directory);
     cluster.nodes[node].start_behind(command);
 }

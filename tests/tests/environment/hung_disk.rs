@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, preload};
 
 use crate::support::*;
 
@@ -34,7 +34,7 @@ fn start_on_hung_disk(node: &mut Node, chosen: &str) {
     compile.args(["-shared", "-fPIC", "-o", "hung.so", &file(node, "hung.c", HUNG_DISK.replace("CHOSEN", chosen))]);
     succeeds(&compile.current_dir(&node.directory).output().unwrap(), "");
     let mut command = Command::new("env");
-    command.arg("LD_PRELOAD=./hung.so").current_dir(&node.directory);
+    command.arg(preload("./hung.so")).current_dir(&node.directory);
     node.start_behind(command);
 }
 

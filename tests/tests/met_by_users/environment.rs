@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, preload};
 
 use crate::support::*;
 
@@ -38,7 +38,7 @@ fn start_with_shim(node: &mut Node, ahead_s: u64) {
     compile.args(["-shared", "-fPIC", "-o", "shim.so", &file(node, "shim.c", SHIM), "-ldl"]);
     succeeds(&compile.current_dir(&node.directory).output().unwrap(), "");
     let mut command = Command::new("env");
-    command.args(["LD_PRELOAD=./shim.so", &format!("AHEAD_S={ahead_s}")]).current_dir(&node.directory);
+    command.args([preload("./shim.so"), format!("AHEAD_S={ahead_s}")]).current_dir(&node.directory);
     node.start_behind(command);
 }
 
