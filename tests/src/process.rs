@@ -48,15 +48,11 @@ pub fn binary() -> &'static Path {
     })
 }
 
-/// Returns the argument for `env` that preloads `library` into [`binary`].
-///
-/// # Panics
-/// Panics if the binary is static. It would ignore the library, and the test would time out.
-pub fn preload(library: &str) -> String {
+/// Panics if [`binary`] is static. It would ignore `LD_PRELOAD`, and the test would time out.
+pub fn assert_preloadable() {
     let listed = Command::new("ldd").arg(binary()).output().expect("ldd runs");
     let is_dynamic = String::from_utf8_lossy(&listed.stdout).contains("libc.so");
     assert!(is_dynamic, "{} is static, but this test preloads a library: use a plain build", binary().display());
-    format!("LD_PRELOAD={library}")
 }
 
 /// Returns the names of the `BINDERY_` variables that the test has inherited.

@@ -536,6 +536,7 @@ fn a_clock_jumps(project: &Project) {
     let Some(library) = libraries.into_iter().find(|path| path.exists()) else {
         return println!("skipped: a clock jump: libfaketime is not installed (Debian: faketime)");
     };
+    bindery_tests::process::assert_preloadable();
     let folder = project.file("clock");
     std::fs::create_dir(&folder).expect("created");
     std::fs::copy(library, folder.join("library.so")).expect("copied");

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use bindery_tests::machines::Machines;
-use bindery_tests::process::{ProcessCluster, preload};
+use bindery_tests::process::{ProcessCluster, assert_preloadable};
 use bindery_tests::support::edit_config;
 
 use crate::rig::{NODES, run};
@@ -40,6 +40,7 @@ pub fn on(cluster: &ProcessCluster, machine: usize, words: &str) -> Command {
 
 /// Makes the nodes find each other by name. They must then be started with [`start`].
 pub fn use_names(cluster: &ProcessCluster) {
+    assert_preloadable();
     std::fs::write(cluster.path().join("resolver.c"), RESOLVER).unwrap();
     run(Command::new("cc")
         .args(["-shared", "-fPIC", "-o", "resolver.so", "resolver.c", "-ldl"])
@@ -52,7 +53,7 @@ pub fn use_names(cluster: &ProcessCluster) {
 }
 
 pub fn start(cluster: &mut ProcessCluster, node: usize) {
-    let mut command = on(cluster, node, &format!("env {} BINDERY_LDAP__INSECURE=true", preload("../resolver.so")));
+    let mut command = on(cluster, node, "env LD_PRELOAD=../resolver.so BINDERY_LDAP__INSECURE=true");
     command.current_dir(&cluster.nodes[node].directory);
     cluster.nodes[node].start_behind(command);
 }

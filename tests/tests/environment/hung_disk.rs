@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, preload};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, assert_preloadable, binary};
 
 use crate::support::*;
 
@@ -30,11 +30,12 @@ int fdatasync(int file) { return fsync(file); }
 
 /// Starts `node` on such a disk. `chosen` is a condition in C on `path` and `thread`.
 fn start_on_hung_disk(node: &mut Node, chosen: &str) {
+    assert_preloadable();
     let mut compile = Command::new("cc");
     compile.args(["-shared", "-fPIC", "-o", "hung.so", &file(node, "hung.c", HUNG_DISK.replace("CHOSEN", chosen))]);
     succeeds(&compile.current_dir(&node.directory).output().unwrap(), "");
     let mut command = Command::new("env");
-    command.arg(preload("./hung.so")).current_dir(&node.directory);
+    command.arg("LD_PRELOAD=./hung.so").current_dir(&node.directory);
     node.start_behind(command);
 }
 

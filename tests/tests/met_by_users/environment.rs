@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, preload};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, assert_preloadable};
 
 use crate::support::*;
 
@@ -34,11 +34,12 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 "#;
 
 fn start_with_shim(node: &mut Node, ahead_s: u64) {
+    assert_preloadable();
     let mut compile = Command::new("cc");
     compile.args(["-shared", "-fPIC", "-o", "shim.so", &file(node, "shim.c", SHIM), "-ldl"]);
     succeeds(&compile.current_dir(&node.directory).output().unwrap(), "");
     let mut command = Command::new("env");
-    command.args([preload("./shim.so"), format!("AHEAD_S={ahead_s}")]).current_dir(&node.directory);
+    command.args(["LD_PRELOAD=./shim.so", &format!("AHEAD_S={ahead_s}")]).current_dir(&node.directory);
     node.start_behind(command);
 }
 
