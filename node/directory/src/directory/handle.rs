@@ -514,6 +514,7 @@ mod tests {
                 sender.send(fs::read_link("/proc/thread-self").unwrap()).unwrap();
                 directory.apply(&[entry]).unwrap();
             });
+            // The lock can only be handed to a thread that already sleeps on it.
             let stat = Path::new("/proc").join(started.recv().unwrap()).join("stat");
             while !fs::read_to_string(&stat).unwrap().contains(") S ") {
                 thread::yield_now();
