@@ -4,9 +4,10 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
 use bindery_wire::oid::extended::START_TLS;
 use bindery_wire::request::ChangeOperation::Replace;
+use rustix::process::Signal;
 
 use crate::support::*;
 
@@ -22,20 +23,26 @@ fn reactor_sleeps(node: &Node) -> Option<u64> {
     statuses.filter(|status| status.starts_with("Name:\treactor\n")).filter_map(sleeps).reduce(|sum, own| sum + own)
 }
 
-/// Reads people until a reactor serves the connection.
-fn reach_reactor(node: &Node, client: &mut Client) {
+/// Repeats `prepare`, until reactors serve the 100 reads that follow it. The clients take turns.
+fn reach_reactors(node: &Node, clients: &mut [Client], prepare: impl Fn(&mut [Client])) {
     let end = Instant::now() + Duration::from_secs(60);
     loop {
+        prepare(clients);
         let before = reactor_sleeps(node);
         for number in 0..100 {
-            let name = dn(&format!("u{number}"));
+            let (client, name) = (&mut clients[number % clients.len()], dn(&format!("u{number}")));
             assert_eq!(client.search(&search(&name, "(uid=*)").base_only()).unwrap().ok().dns(), [name]);
         }
         if before.zip(reactor_sleeps(node)).is_none_or(|(before, after)| after - before >= 20) {
             return;
         }
-        assert!(Instant::now() < end, "the connection stays in the pool");
+        assert!(Instant::now() < end, "the connections stay in the pool");
     }
+}
+
+/// Reads people until a reactor serves the connection.
+fn reach_reactor(node: &Node, client: &mut Client) {
+    reach_reactors(node, std::slice::from_mut(client), |_| ());
 }
 
 fn cluster() -> ProcessCluster {
@@ -79,6 +86,29 @@ fn every_kind_of_request_works_on_a_connection_that_moves() {
         std::thread::sleep(Duration::from_millis(2500));
         assert_eq!(client.who_am_i().unwrap(), format!("dn:{ADMIN_DN}"));
     }
+}
+
+#[test]
+fn a_crowd_reaches_the_reactors_although_each_request_waits_long() {
+    /// More than a worker of the pool can queue.
+    const CROWD: usize = 500;
+    /// Without a crowd, the node would take this for a pause of the client.
+    const WAIT: Duration = Duration::from_millis(220);
+    let cluster = cluster();
+    let node = &cluster.nodes[0];
+    raise_file_limit();
+    let mut crowd: Vec<_> = (0..CROWD).map(|_| login(node, "u0")).collect();
+    reach_reactors(node, &mut crowd, |crowd| {
+        // The node then finds all requests at once, as it would under overload.
+        signal(node.pid(), Signal::STOP);
+        let read = search(&dn("u0"), "(uid=*)").base_only();
+        let ids: Vec<_> = crowd.iter_mut().map(|client| client.send_search(&read).unwrap()).collect();
+        std::thread::sleep(WAIT);
+        signal(node.pid(), Signal::CONT);
+        for (client, id) in crowd.iter_mut().zip(ids) {
+            assert_eq!(client.receive_found(id).unwrap().ok().dns(), [dn("u0")]);
+        }
+    });
 }
 
 #[test]

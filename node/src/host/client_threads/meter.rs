@@ -14,6 +14,12 @@ thread_local! {
     /// The thread's last reading of its CPU time, and when it took it.
     static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
     static IS_LONG: Cell<bool> = const { Cell::new(false) };
+    static HAS_INPUT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Records that the client has caused the current poll, and not a timer.
+pub fn note_input() {
+    HAS_INPUT.set(true);
 }
 
 /// Moves the calling connection to the pool when it next waits, or keeps it there.
@@ -39,7 +45,7 @@ pub fn measure<T>(poll: impl FnOnce(Instant) -> T) -> (T, Cost) {
         false if has_read => Work::Disk,
         false => Work::Memory,
     };
-    (result, Cost { began, ended, busy, work })
+    (result, Cost { began, ended, busy, work, has_input: HAS_INPUT.take() })
 }
 
 fn cpu_time() -> Duration {

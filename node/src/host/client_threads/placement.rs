@@ -2,6 +2,9 @@
 //!
 //! Each quick poll earns a point. A connection enters a reactor with all points, and leaves it
 //! when it has lost half of them, so a rare disk read does not move it back and forth.
+//!
+//! In a crowded pool, requests are slower and each waits long for its turn. Earning the points
+//! would take seconds, and never succeed if those waits look like pauses. So a few turns suffice.
 
 use std::time::{Duration, Instant};
 
@@ -9,6 +12,9 @@ use crate::limits;
 
 /// A move costs about as much as two requests, so a short-lived connection should not move.
 const POINTS_MAX: u32 = 32;
+/// The quick turns in a crowded pool that earn all points. A client that connects for one login
+/// needs only three: a bind, a search and another bind.
+const CROWDED_TURNS: u32 = 4;
 /// The points that a poll loses if it reads from the disk, which takes as long as ten requests.
 const DISK_POINTS: u32 = 8;
 /// A longer poll delays the reactor's other connections noticeably.
@@ -41,18 +47,33 @@ pub struct Cost {
     /// How long the task has computed or waited for the disk.
     pub busy: Duration,
     pub work: Work,
+    /// The client has sent something.
+    pub has_input: bool,
 }
 
 pub struct Placement {
     points: u32,
+    crowded_turns: u32,
+    /// The points lost to the disk and not earned back, which a pause does not erase. Without it,
+    /// lucky turns would move connections that need the pool's parallel reads.
+    disk_debt: u32,
     suits_reactor: bool,
     last_ended: Instant,
+    last_input: Instant,
     banned_until: Instant,
 }
 
 impl Placement {
     pub fn new(now: Instant) -> Placement {
-        Placement { points: 0, suits_reactor: false, last_ended: now, banned_until: now }
+        Placement {
+            points: 0,
+            crowded_turns: 0,
+            disk_debt: 0,
+            suits_reactor: false,
+            last_ended: now,
+            last_input: now,
+            banned_until: now,
+        }
     }
 
     /// Returns how long the connection has waited since its last poll.
@@ -61,7 +82,8 @@ impl Placement {
     }
 
     /// Records a poll, and returns whether the next one should run on a reactor.
-    pub fn record(&mut self, Cost { began, ended, busy, work }: Cost) -> bool {
+    pub fn record(&mut self, cost: Cost, is_pool_crowded: impl FnOnce() -> bool) -> bool {
+        let Cost { began, ended, busy, work, .. } = cost;
         if busy > QUICK_POLL {
             self.banned_until = self.banned_until.max(ended + busy * BAN_FACTOR);
         }
@@ -72,9 +94,32 @@ impl Placement {
             Work::Disk => self.points.saturating_sub(DISK_POINTS),
             Work::Memory => POINTS_MAX.min(self.points + 1),
         };
+        self.disk_debt = match work {
+            Work::Disk => POINTS_MAX.min(self.disk_debt + DISK_POINTS),
+            Work::Memory | Work::Long => self.disk_debt.saturating_sub(1),
+        };
+        if !self.suits_reactor {
+            self.count_turn(cost, is_pool_crowded);
+        }
+        if self.crowded_turns == CROWDED_TURNS {
+            (self.points, self.crowded_turns) = (POINTS_MAX, 0);
+        }
         self.last_ended = ended;
         self.suits_reactor = self.points >= if self.suits_reactor { POINTS_MAX / 2 } else { POINTS_MAX };
         self.suits_reactor
+    }
+
+    /// Counts a poll in the pool towards the [`CROWDED_TURNS`].
+    fn count_turn(&mut self, cost: Cost, is_pool_crowded: impl FnOnce() -> bool) {
+        let is_quick = matches!(cost.work, Work::Memory) && cost.ended >= self.banned_until;
+        if !is_quick || cost.began - self.last_input > REACTOR_PAUSE_MAX {
+            self.crowded_turns = 0;
+        }
+        // Ticks must neither count nor hide a pause, or a slow client would move back and forth.
+        if cost.has_input {
+            self.crowded_turns += u32::from(is_quick && self.disk_debt == 0 && is_pool_crowded());
+            self.last_input = cost.ended;
+        }
     }
 }
 
@@ -88,13 +133,22 @@ mod tests {
     fn polls(placement: &mut Placement, count: u32, busy: Duration, work: Work) -> bool {
         (0..count).fold(false, |_, _| {
             let began = placement.last_ended;
-            placement.record(Cost { began, ended: began + busy, busy, work })
+            placement.record(Cost { began, ended: began + busy, busy, work, has_input: true }, || false)
         })
     }
 
-    fn poll_after(placement: &mut Placement, pause: Duration) -> bool {
+    fn request_after(placement: &Placement, pause: Duration) -> Cost {
         let began = placement.last_ended + pause;
-        placement.record(Cost { began, ended: began + QUICK, busy: QUICK, work: Work::Memory })
+        Cost { began, ended: began + QUICK, busy: QUICK, work: Work::Memory, has_input: true }
+    }
+
+    fn poll_after(placement: &mut Placement, pause: Duration) -> bool {
+        placement.record(request_after(placement, pause), || false)
+    }
+
+    /// Records `count` requests in a crowded pool, and returns the last decision.
+    fn turns(placement: &mut Placement, count: u32, wait: Duration) -> bool {
+        (0..count).fold(false, |_, _| placement.record(request_after(placement, wait), || true))
     }
 
     fn on_reactor() -> Placement {
@@ -130,6 +184,54 @@ mod tests {
         for _ in 0..2 * POINTS_MAX {
             assert!(poll_after(&mut seated, 2 * PAUSE_MAX));
             assert!(!poll_after(&mut new, 2 * PAUSE_MAX));
+        }
+    }
+
+    #[test]
+    fn a_few_turns_in_a_crowd_earn_a_reactor_despite_long_waits() {
+        let mut placement = Placement::new(Instant::now());
+        for _ in 0..2 {
+            assert!(!turns(&mut placement, CROWDED_TURNS - 1, 2 * PAUSE_MAX));
+            assert!(turns(&mut placement, 1, 2 * PAUSE_MAX));
+            assert!(turns(&mut placement, POINTS_MAX, 2 * PAUSE_MAX));
+            assert!(!turns(&mut placement, 1, limits::REACTOR_ACTIVITY_TICK));
+            assert!(!poll_after(&mut placement, limits::REACTOR_ACTIVITY_TICK));
+        }
+    }
+
+    #[test]
+    fn slow_work_stays_in_a_crowded_pool() {
+        for (work, busy) in [(Work::Disk, QUICK), (Work::Long, QUICK), (Work::Memory, 2 * QUICK_POLL)] {
+            let mut placement = Placement::new(Instant::now());
+            for _ in 0..10 {
+                assert!(!turns(&mut placement, CROWDED_TURNS - 1, PAUSE_MAX));
+                assert!(!placement.record(Cost { work, busy, ..request_after(&placement, QUICK) }, || true));
+            }
+        }
+        let mut banned = Placement::new(Instant::now());
+        assert!(!polls(&mut banned, 1, 2 * QUICK_POLL, Work::Memory));
+        assert!(!turns(&mut banned, 2 * CROWDED_TURNS, QUICK_POLL));
+    }
+
+    #[test]
+    fn a_crowd_moves_only_after_its_disk_reads_have_become_rare() {
+        let mut placement = Placement::new(Instant::now());
+        for _ in 0..10 {
+            assert!(!polls(&mut placement, 1, QUICK, Work::Disk));
+            assert!(!turns(&mut placement, DISK_POINTS, 2 * PAUSE_MAX));
+        }
+        assert!(turns(&mut placement, CROWDED_TURNS, 2 * PAUSE_MAX));
+    }
+
+    #[test]
+    fn rare_requests_stay_in_a_crowded_pool_although_their_ticks_are_frequent() {
+        let mut placement = Placement::new(Instant::now());
+        for _ in 0..2 * CROWDED_TURNS {
+            assert!(!turns(&mut placement, 1, 2 * limits::ACTIVITY_TICK));
+            for _ in 0..2 {
+                let tick = Cost { has_input: false, ..request_after(&placement, limits::ACTIVITY_TICK) };
+                assert!(!placement.record(tick, || true));
+            }
         }
     }
 

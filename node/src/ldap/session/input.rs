@@ -45,6 +45,7 @@ impl Session {
             Some(Ok(0)) => Err(End::Closed),
             Some(Ok(_)) => {
                 self.is_active = true;
+                client_threads::note_input();
                 Ok(())
             }
             Some(Err(_)) => Err(End::Broken),
