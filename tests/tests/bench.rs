@@ -6,15 +6,16 @@ use std::time::Duration;
 use bindery_tests::client::{Client, search};
 use bindery_tests::peons;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, binary, signal};
+use bindery_tests::support::{dn, loaded, people, single};
 use rustix::process::Signal;
 use serde_json::Value;
 
 /// Starts one node that holds `count` people of the benchmark.
 fn with_people(count: usize) -> ProcessCluster {
     let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
-    let people = cluster.path().join("people.ldif");
-    peons::people(count, &people);
-    cluster.nodes[0].admin_ok(&["load", people.to_str().expect("UTF-8")]);
+    let ldif = cluster.path().join("people.ldif");
+    peons::people(count, &ldif);
+    cluster.nodes[0].admin_ok(&["load", ldif.to_str().expect("UTF-8")]);
     cluster
 }
 
@@ -34,6 +35,15 @@ fn test008_leaves_nothing_behind_and_a_rate_limits_the_requests() {
     assert_eq!(node.admin_ok(&["dump"]), before);
     let paced = &bench(&["search", "--connections", "2", "--rate", "50"])[0];
     assert!((10..=52).contains(&paced["operations"].as_u64().expect("a number")), "{paced}");
+}
+
+#[test]
+fn the_soft_limit_of_open_files_does_not_limit_the_connections() {
+    let cluster = loaded(single(), &people(1));
+    let bench = r#"ulimit -Sn 32 && exec "$0" bench search --connections 64 --seconds 1 --url "$1" --user "$2""#;
+    let url = cluster.nodes[0].ldap.to_string();
+    let output = Command::new("sh").args(["-c", bench]).arg(binary()).args([url, dn("u0")]).output().expect("sh runs");
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[test]

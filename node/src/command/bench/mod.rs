@@ -22,6 +22,7 @@ use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
 
 use super::support::print_error;
+use crate::host::descriptors;
 use client::BenchError;
 use driver::Outcome;
 use plan::{CONNECTIONS_MAX, Format, Plan};
@@ -162,6 +163,7 @@ pub fn main(args: BenchArgs) -> u8 {
         user: args.user,
         password,
     };
+    descriptors::raise();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
