@@ -1,7 +1,7 @@
 """Compares rates on a machine whose speed changes from second to second.
 
-Each side is a server with its load generator. Only one side runs at a time, for a few hundredths of
-a second, so all of them meet the same conditions.
+Each side is a server with its load generator. Only one side runs at a time, for a fraction of a
+second, so all of them meet the same conditions.
 """
 
 from __future__ import annotations
@@ -11,19 +11,38 @@ import subprocess
 import time
 from contextlib import ExitStack
 from subprocess import PIPE
+from typing import NamedTuple
 
 from people_servers import bench_outcomes
 from servers import ENVIRONMENT, Broken
 
-# A side needs about a millisecond to refill the processor's caches, so turns should be long. But a
-# node takes a pause of 200 ms for the client's, and keeps the connection off its reactors.
-TURN_MAX_S = 0.06
-PAUSE_MAX_S = 0.12
+
+class Rhythm(NamedTuple):
+    """How long a side runs, and how long nothing runs afterwards."""
+
+    turn_s: float
+    rest_s: float
 
 
-def rates_in_turns(sides: list[tuple[subprocess.Popen[bytes], list[str]]]) -> list[float]:
+def short_turns(sides: int) -> Rhythm:
+    """Suits a few connections.
+
+    A side needs about a millisecond to refill the processor's caches, so turns should be long. But a
+    node takes a pause of 200 ms for the client's, and keeps the connection off its reactors.
+    """
+    return Rhythm(min(0.06, 0.12 / (sides - 1)), 0)
+
+
+# Suits two sides with many connections. 40 ms after a side has stopped, the kernel sends a delayed
+# acknowledgement for each of them, which the other side must not pay for. The connections reach the
+# reactors within one turn, and keep them through pauses under 800 ms. Both turns take one second
+# together, so a generator gets the same time whenever it starts to measure.
+LONG_TURNS = Rhythm(0.45, 0.05)
+
+
+def rates_in_turns(sides: list[tuple[subprocess.Popen[bytes], list[str]]], rhythm: Rhythm) -> list[float]:
     """Returns the operations per second of running time. No two sides may share a server."""
-    turn_s, running_s = min(TURN_MAX_S, PAUSE_MAX_S / (len(sides) - 1)), [0.0] * len(sides)
+    running_s = [0.0] * len(sides)
     with ExitStack() as stack:
         pairs = []
         for server, command in sides:
@@ -32,16 +51,22 @@ def rates_in_turns(sides: list[tuple[subprocess.Popen[bytes], list[str]]]) -> li
             stack.callback(server.send_signal, signal.SIGCONT)
             pairs.append((server, generator))
             send(signal.SIGSTOP, server, generator)
-        began = time.monotonic()
+        began = due = time.monotonic()
         while any(generator.poll() is None for _, generator in pairs):
             for at, pair in enumerate(pairs):
                 turn_began = time.monotonic()
                 send(signal.SIGCONT, *pair)
-                time.sleep(turn_s)
+                due = sleep_until(due + rhythm.turn_s)
                 send(signal.SIGSTOP, *pair)
                 running_s[at] += time.monotonic() - turn_began
+                due = sleep_until(due + rhythm.rest_s)
         whole_s = time.monotonic() - began
         return [rate_of(generator) * whole_s / own_s for (_, generator), own_s in zip(pairs, running_s)]
+
+
+def sleep_until(due: float) -> float:
+    time.sleep(max(0, due - time.monotonic()))
+    return due
 
 
 def send(number: signal.Signals, *processes: subprocess.Popen[bytes]) -> None:
