@@ -15,6 +15,12 @@ const UNLIMITED: u32 = u32::MAX;
 const ENTRIES_DEFAULT: u32 = 500;
 const SECONDS_DEFAULT: u32 = 3600;
 
+const BOUND_ENTRIES: &str = "limits.bound.entries";
+
+/// The note for [`Limits::loses_the_default`].
+pub const LOST_DEFAULT: &str = "slapd gives a user at most 500 entries per search, and Bindery has no such default. \
+                                To keep the limit, run \"bindery config set limits.bound.entries 500\"";
+
 /// The size and time limits for one kind of client.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Bounds {
@@ -120,6 +126,15 @@ impl Limits {
         lifted.map(|(.., word)| word).collect()
     }
 
+    /// Returns whether users of this database lose slapd's default size limit. `own` includes it.
+    pub fn loses_the_default(&self, global: &Limits, own: &[Limits]) -> bool {
+        let is_set = Limits::settings(global, own).iter().any(|(name, _)| *name == BOUND_ENTRIES);
+        let is_stated = self.fallback.entries.or(global.fallback.entries).is_some();
+        let is_in_rules = Limits::rules(global, own).is_some()
+            && (is_stated || self.lifted_defaults(global, own).iter().any(|word| word.starts_with("size=")));
+        !is_set && !is_in_rules
+    }
+
     /// Returns whether a directive restricts something that Bindery does not.
     pub fn loses_a_limit(directive: &Directive) -> bool {
         let mut values = directive.words.iter().filter_map(|word| unsupported_value(word));
@@ -144,7 +159,7 @@ impl Limits {
         let all: [(&str, Whose, Pick, u32); 4] = [
             ("limits.anonymous.entries", |limits| &limits.anonymous, |bounds| bounds.entries, ENTRIES_DEFAULT),
             ("limits.anonymous.seconds", |limits| &limits.anonymous, |bounds| bounds.seconds, SECONDS_DEFAULT),
-            ("limits.bound.entries", |limits| &limits.users, |bounds| bounds.entries, ENTRIES_DEFAULT),
+            (BOUND_ENTRIES, |limits| &limits.users, |bounds| bounds.entries, ENTRIES_DEFAULT),
             ("limits.bound.seconds", |limits| &limits.users, |bounds| bounds.seconds, SECONDS_DEFAULT),
         ];
         let value = |limit: u32| if limit == UNLIMITED { "unlimited".to_owned() } else { limit.to_string() };

@@ -413,6 +413,26 @@ fn a_database_keeps_its_default_limit_beside_one_without_a_limit() {
 }
 
 #[test]
+fn the_report_says_if_users_lose_the_default_size_limit() {
+    for (lines, is_lost) in [
+        ("", true),
+        ("sizelimit 500", true),
+        ("timelimit 60", true),
+        ("limits anonymous size=5", true),
+        ("limits dn.exact=cn=sync,o=a size=unlimited", true),
+        ("limits dn.exact=cn=sync,o=a size=unlimited\nsizelimit 500", false),
+        ("limits dn.exact=cn=sync,o=a size=unlimited\nlimits anonymous size=5", false),
+        ("limits users size=500", false),
+        ("sizelimit 501", false),
+        ("sizelimit unlimited", false),
+    ] {
+        let plan = read(&format!("database mdb\nsuffix o=a\n{lines}\n"));
+        let warning = said(&plan, "suffix").into_iter().find(|(outcome, _)| *outcome == Outcome::Open);
+        assert_eq!(warning.is_some_and(|(_, text)| text.contains("limits.bound.entries 500")), is_lost, "{lines}");
+    }
+}
+
+#[test]
 fn the_first_scheme_wins_and_idle_accounts_need_a_decision() {
     let plan = read(
         "dn: olcDatabase={-1}frontend,cn=config\nolcPasswordHash: {SSHA}\nolcPasswordHash: {MD5}\n\n\

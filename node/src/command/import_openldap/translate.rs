@@ -10,7 +10,7 @@ use bindery_model::schema::{AttrId, Schema};
 use super::directives::Directive;
 use super::groups::{self, Groups};
 use super::layout::{self, Context, Layout};
-use super::limits::Limits;
+use super::limits::{LOST_DEFAULT, Limits};
 use super::report::Outcome::{self, Needless, Open, Taken};
 use super::report::{Note, Notes};
 use super::{access, authentication, known, schema, unique};
@@ -64,6 +64,9 @@ pub fn plan(directives: &[Directive]) -> Plan {
     }
     for (name, value) in Limits::settings(&global, &own) {
         translation.set(name, &value).expect("limits are numbers above 0, or \"unlimited\"");
+    }
+    for (database, _) in layout.databases.iter().zip(&own).filter(|(_, one)| one.loses_the_default(&global, &own)) {
+        database.contexts.iter().for_each(|context| translation.notes.add(context.directive, Open, LOST_DEFAULT));
     }
     translation.lines.extend(Limits::rules(&global, &own).map(|rules| format!("set {LIMIT_RULES} {rules}")));
     let groups = Groups::collect(&layout, &schema, &mut translation.notes);

@@ -1,5 +1,6 @@
 //! Tests the conversion of overlays, and of the access rules that depend on them.
 
+use super::super::limits::LOST_DEFAULT;
 use super::super::tests::read;
 use super::super::translate::Plan;
 use super::*;
@@ -24,7 +25,8 @@ fn setting<'p>(plan: &'p Plan, name: &str) -> Option<&'p str> {
 }
 
 fn open(plan: &Plan) -> String {
-    plan.notes.iter().filter(|note| note.outcome == Open).map(|note| &*note.text).collect::<Vec<_>>().join("\n")
+    let open = plan.notes.iter().filter(|note| note.outcome == Open && note.text != LOST_DEFAULT);
+    open.map(|note| &*note.text).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
