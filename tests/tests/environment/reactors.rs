@@ -45,8 +45,8 @@ fn reach_reactor(node: &Node, client: &mut Client) {
     reach_reactors(node, std::slice::from_mut(client), |_| ());
 }
 
-fn cluster() -> ProcessCluster {
-    let cluster = loaded(ClusterOptions { tls: true, ..single() }, &people(PEOPLE));
+fn cluster(options: ClusterOptions) -> ProcessCluster {
+    let cluster = loaded(options, &people(PEOPLE));
     if reactor_sleeps(&cluster.nodes[0]).is_none() {
         println!("SKIPPED: the moves between threads, since the node has a CPU quota");
     }
@@ -55,7 +55,7 @@ fn cluster() -> ProcessCluster {
 
 #[test]
 fn every_kind_of_request_works_on_a_connection_that_moves() {
-    let cluster = cluster();
+    let cluster = cluster(ClusterOptions { tls: true, ..single() });
     let (node, ca) = (&cluster.nodes[0], cluster.certificates().join("ca.crt"));
     let mut client = login(node, "u0");
     for round in 0..scaled(2, 20) {
@@ -90,11 +90,11 @@ fn every_kind_of_request_works_on_a_connection_that_moves() {
 
 #[test]
 fn a_crowd_reaches_the_reactors_although_each_request_waits_long() {
-    /// More than a worker of the pool can queue.
+    /// A small node accepts this many only without TLS.
     const CROWD: usize = 500;
     /// Without a crowd, the node would take this for a pause of the client.
     const WAIT: Duration = Duration::from_millis(220);
-    let cluster = cluster();
+    let cluster = cluster(single());
     let node = &cluster.nodes[0];
     raise_file_limit();
     let mut crowd: Vec<_> = (0..CROWD).map(|_| login(node, "u0")).collect();
@@ -113,7 +113,7 @@ fn a_crowd_reaches_the_reactors_although_each_request_waits_long() {
 
 #[test]
 fn moves_leak_no_descriptor_and_do_not_hinder_a_stop() {
-    let mut cluster = cluster();
+    let mut cluster = cluster(ClusterOptions { tls: true, ..single() });
     let node = &mut cluster.nodes[0];
     let before = node.descriptors();
     for _ in 0..10 {

@@ -9,17 +9,25 @@ use super::placement::{Cost, QUICK_POLL, Work};
 
 /// Reading a thread's CPU time takes a system call, so polls share a reading of up to this age.
 const READING_AGE_MAX: Duration = Duration::from_micros(250);
+/// A thread is crowded once it has had input for this many polls, without time to sleep between them.
+const CROWD_MIN: u32 = 16;
 
 thread_local! {
     /// The thread's last reading of its CPU time, and when it took it.
     static READING: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) };
     static IS_LONG: Cell<bool> = const { Cell::new(false) };
-    static HAS_INPUT: Cell<bool> = const { Cell::new(false) };
+    /// How often the thread's connections have had input since it last slept.
+    static INPUTS: Cell<u32> = const { Cell::new(0) };
 }
 
 /// Records that the client has caused the current poll, and not a timer.
 pub fn note_input() {
-    HAS_INPUT.set(true);
+    INPUTS.set(INPUTS.get().wrapping_add(1));
+}
+
+/// Records that the calling thread of the pool has run out of work.
+pub fn note_sleep() {
+    INPUTS.set(0);
 }
 
 /// Moves the calling connection to the pool when it next waits, or keeps it there.
@@ -33,6 +41,7 @@ pub fn measure<T>(poll: impl FnOnce(Instant) -> T) -> (T, Cost) {
     let recent = READING.get().filter(|(taken, _)| began - *taken <= READING_AGE_MAX);
     let reading = recent.unwrap_or_else(|| (began, cpu_time()));
     READING.set(Some(reading));
+    let inputs_before = INPUTS.get();
     let result = poll(began);
     let (ended, has_read) = (Instant::now(), bindery_store::reads_by_this_thread() != reads);
     let mut busy = ended - began;
@@ -45,7 +54,8 @@ pub fn measure<T>(poll: impl FnOnce(Instant) -> T) -> (T, Cost) {
         false if has_read => Work::Disk,
         false => Work::Memory,
     };
-    (result, Cost { began, ended, busy, work, has_input: HAS_INPUT.take() })
+    let (has_input, is_crowded) = (INPUTS.get() != inputs_before, inputs_before >= CROWD_MIN);
+    (result, Cost { began, ended, busy, work, has_input, is_crowded })
 }
 
 fn cpu_time() -> Duration {
@@ -55,6 +65,18 @@ fn cpu_time() -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_input_without_sleep_makes_a_crowd() {
+        for _ in 0..2 {
+            for _ in 0..CROWD_MIN {
+                let (((), tick), ((), request)) = (measure(|_| ()), measure(|_| note_input()));
+                assert!(!tick.has_input && request.has_input && !request.is_crowded);
+            }
+            assert!(measure(|_| note_input()).1.is_crowded);
+            note_sleep();
+        }
+    }
 
     #[test]
     fn a_poll_pays_for_its_own_work_only() {

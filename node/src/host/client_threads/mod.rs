@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 pub use self::meter::{expect_long_work, note_input};
 use self::placement::Placement;
@@ -27,9 +27,6 @@ use super::runtime;
 /// After a longer wait, other connections may have displaced a task from the processor's cache. It
 /// would then wait for one line of its state after the other.
 const CACHED_FOR: Duration = Duration::from_millis(1);
-/// The pool is crowded if this many tasks wait in its shared queue. Most get there because more
-/// sockets are ready than a worker's own queue can hold.
-const CROWD_MIN: usize = 32;
 
 /// Owns the threads. Dropping it ends them, and all their tasks.
 pub struct ClientThreads {
@@ -44,11 +41,13 @@ impl ClientThreads {
     /// Starts the threads.
     pub fn start() -> io::Result<ClientThreads> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let pool =
-            runtime::configure(Builder::new_multi_thread(), "clients").worker_threads(pool_threads(cores)).build()?;
+        let pool = runtime::configure(Builder::new_multi_thread(), "clients")
+            .worker_threads(pool_threads(cores))
+            .on_thread_park(meter::note_sleep)
+            .build()?;
         let reactors = reactor::start_all(cores)?;
         let seats = reactors.iter().map(Reactor::seats).collect();
-        let spawner = Spawner(Arc::new(Runtimes { pool: pool.handle().clone(), metrics: pool.metrics(), seats }));
+        let spawner = Spawner(Arc::new(Runtimes { pool: pool.handle().clone(), seats }));
         Ok(ClientThreads { _pool: pool, reactors, spawner })
     }
 
@@ -79,7 +78,6 @@ fn pool_threads(cores: usize) -> usize {
 
 struct Runtimes {
     pool: Handle,
-    metrics: RuntimeMetrics,
     seats: Vec<Arc<Seats>>,
 }
 
@@ -140,7 +138,7 @@ impl Roaming {
         if poll.is_ready() {
             return Poll::Ready(false);
         }
-        let suits_reactor = self.placement.record(cost, || self.runtimes.metrics.global_queue_depth() >= CROWD_MIN);
+        let suits_reactor = self.placement.record(cost);
         if suits_reactor == self.seat.is_some() {
             return Poll::Pending;
         }

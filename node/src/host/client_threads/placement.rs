@@ -49,6 +49,8 @@ pub struct Cost {
     pub work: Work,
     /// The client has sent something.
     pub has_input: bool,
+    /// The thread has just served many other requests in a row.
+    pub is_crowded: bool,
 }
 
 pub struct Placement {
@@ -82,7 +84,7 @@ impl Placement {
     }
 
     /// Records a poll, and returns whether the next one should run on a reactor.
-    pub fn record(&mut self, cost: Cost, is_pool_crowded: impl FnOnce() -> bool) -> bool {
+    pub fn record(&mut self, cost: Cost) -> bool {
         let Cost { began, ended, busy, work, .. } = cost;
         if busy > QUICK_POLL {
             self.banned_until = self.banned_until.max(ended + busy * BAN_FACTOR);
@@ -99,7 +101,7 @@ impl Placement {
             Work::Memory | Work::Long => self.disk_debt.saturating_sub(1),
         };
         if !self.suits_reactor {
-            self.count_turn(cost, is_pool_crowded);
+            self.count_turn(cost);
         }
         if self.crowded_turns == CROWDED_TURNS {
             (self.points, self.crowded_turns) = (POINTS_MAX, 0);
@@ -110,14 +112,14 @@ impl Placement {
     }
 
     /// Counts a poll in the pool towards the [`CROWDED_TURNS`].
-    fn count_turn(&mut self, cost: Cost, is_pool_crowded: impl FnOnce() -> bool) {
+    fn count_turn(&mut self, cost: Cost) {
         let is_quick = matches!(cost.work, Work::Memory) && cost.ended >= self.banned_until;
         if !is_quick || cost.began - self.last_input > REACTOR_PAUSE_MAX {
             self.crowded_turns = 0;
         }
         // Ticks must neither count nor hide a pause, or a slow client would move back and forth.
         if cost.has_input {
-            self.crowded_turns += u32::from(is_quick && self.disk_debt == 0 && is_pool_crowded());
+            self.crowded_turns += u32::from(is_quick && cost.is_crowded && self.disk_debt == 0);
             self.last_input = cost.ended;
         }
     }
@@ -133,22 +135,22 @@ mod tests {
     fn polls(placement: &mut Placement, count: u32, busy: Duration, work: Work) -> bool {
         (0..count).fold(false, |_, _| {
             let began = placement.last_ended;
-            placement.record(Cost { began, ended: began + busy, busy, work, has_input: true }, || false)
+            placement.record(Cost { began, ended: began + busy, busy, work, has_input: true, is_crowded: false })
         })
     }
 
-    fn request_after(placement: &Placement, pause: Duration) -> Cost {
+    fn turn_after(placement: &Placement, pause: Duration) -> Cost {
         let began = placement.last_ended + pause;
-        Cost { began, ended: began + QUICK, busy: QUICK, work: Work::Memory, has_input: true }
+        Cost { began, ended: began + QUICK, busy: QUICK, work: Work::Memory, has_input: true, is_crowded: true }
     }
 
     fn poll_after(placement: &mut Placement, pause: Duration) -> bool {
-        placement.record(request_after(placement, pause), || false)
+        placement.record(Cost { is_crowded: false, ..turn_after(placement, pause) })
     }
 
     /// Records `count` requests in a crowded pool, and returns the last decision.
     fn turns(placement: &mut Placement, count: u32, wait: Duration) -> bool {
-        (0..count).fold(false, |_, _| placement.record(request_after(placement, wait), || true))
+        (0..count).fold(false, |_, _| placement.record(turn_after(placement, wait)))
     }
 
     fn on_reactor() -> Placement {
@@ -205,7 +207,7 @@ mod tests {
             let mut placement = Placement::new(Instant::now());
             for _ in 0..10 {
                 assert!(!turns(&mut placement, CROWDED_TURNS - 1, PAUSE_MAX));
-                assert!(!placement.record(Cost { work, busy, ..request_after(&placement, QUICK) }, || true));
+                assert!(!placement.record(Cost { work, busy, ..turn_after(&placement, QUICK) }));
             }
         }
         let mut banned = Placement::new(Instant::now());
@@ -229,8 +231,8 @@ mod tests {
         for _ in 0..2 * CROWDED_TURNS {
             assert!(!turns(&mut placement, 1, 2 * limits::ACTIVITY_TICK));
             for _ in 0..2 {
-                let tick = Cost { has_input: false, ..request_after(&placement, limits::ACTIVITY_TICK) };
-                assert!(!placement.record(tick, || true));
+                let tick = Cost { has_input: false, ..turn_after(&placement, limits::ACTIVITY_TICK) };
+                assert!(!placement.record(tick));
             }
         }
     }
