@@ -9,7 +9,7 @@ use super::placement::{Cost, QUICK_POLL, Work};
 
 /// Reading a thread's CPU time takes a system call, so polls share a reading of up to this age.
 const READING_AGE_MAX: Duration = Duration::from_micros(250);
-/// A thread is crowded once it has had input for this many polls, without time to sleep between them.
+/// A thread is crowded once it has received input this often without sleeping.
 const CROWD_MIN: u32 = 16;
 
 thread_local! {
