@@ -11,6 +11,7 @@ mod driver;
 mod histogram;
 mod pacer;
 mod plan;
+mod threads;
 mod workload;
 
 use std::path::PathBuf;
@@ -164,7 +165,7 @@ pub fn main(args: BenchArgs) -> u8 {
         password,
     };
     descriptors::raise();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match threads::builder().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             print_error(&format!("cannot start: {error}"));
