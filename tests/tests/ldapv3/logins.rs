@@ -94,6 +94,8 @@ pub fn proxied_authorization(site: &mut Site<'_>) {
     client.with(&as_bob, |client| replace(client, &bob, "mail", &["b@example.net"])).ok();
     assert_eq!(site.values("bob", "modifiersName"), [bob.as_str()]);
     has(&site.node.admin_ok(&["history", &bob]), &format!("through {ann}"));
+    let by = |user: &str| site.node.admin_ok(&["history", &bob, "--by", user]).contains("b@example.net");
+    assert_eq!([by(&ann.to_uppercase()), by(&bob), by(&cy)], [true, true, false]);
     assert_eq!(client.who_am_i().unwrap(), format!("dn:{ann}"));
 }
 

@@ -15,7 +15,7 @@ pub struct FilterArgs {
     /// Include the entries below DN
     #[arg(long, requires = "dn")]
     subtree: bool,
-    /// Show only changes that this user made
+    /// Show only changes that this user made, also while acting as another
     #[arg(long, value_name = "DN")]
     by: Option<String>,
     /// Begin at this time: an age (30m, 2h, 7d), a date in UTC (2025-03-01) or an RFC 3339 time

@@ -216,7 +216,12 @@ impl Selector {
             && self.index.is_none_or(|index| {
                 index == mark.index || record.cause() == Cause::Reference && index == record.caused_by
             })
-            && (self.by.is_none() || self.by == NormDn::parse(&record.by, &self.schema)))
+            && self.is_by_user(record))
+    }
+
+    fn is_by_user(&self, record: &ChangeRecord) -> bool {
+        let is_user = |dn: &str| self.by == NormDn::parse(dn, &self.schema);
+        self.by.is_none() || is_user(&record.by) || !record.proxy.is_empty() && is_user(&record.proxy)
     }
 
     fn is_in_scope(&mut self, record: &ChangeRecord) -> Result<bool, Status> {
