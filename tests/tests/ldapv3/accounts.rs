@@ -66,11 +66,15 @@ fn the_log_names_who_was_refused_and_a_proxy_asks_who_it_is_without_a_quorum() {
         client.with(&[as_user(&format!("dn:{}", dn(uid)))], |client| client.extended(extended::WHO_AM_I, None))
     };
     let is_logged = |parts: [&str; 2]| node.output().lines().any(|line| parts.iter().all(|part| line.contains(part)));
-    wait_until("the log names both", || {
+    wait_until("the log names all of them", || {
         let external = Command::new("ldapwhoami").args(["-Y", "EXTERNAL", "-H", &socket_url(node)]).output();
         fails(&external.unwrap(), "(49)");
         who(&mut login(node, "u0"), "u2").is(123);
-        is_logged(["invalidCredentials", "cn=peercred"]) && is_logged([&dn("u0"), &dn("u2")])
+        let plain = format!("dn:{}\0dn:{}\0secret", dn("u1"), dn("u0"));
+        Client::connect(node.ldap).unwrap().sasl("PLAIN", plain.as_bytes()).unwrap().is(50);
+        is_logged(["invalidCredentials", "cn=peercred"])
+            && is_logged([&dn("u0"), &dn("u2")])
+            && is_logged(["insufficientAccessRights", &format!(r#"PLAIN "dn:{}" as "dn:{}""#, dn("u0"), dn("u1"))])
     });
 
     others.iter_mut().for_each(Node::kill);

@@ -74,11 +74,12 @@ fn name(identity: &Identity) -> &str {
 pub fn describe(request: &Request<'_>) -> String {
     match request {
         Request::Bind(bind) => {
-            let what = format!("{:?} {:?}", text(bind.name), bind.authentication);
-            match sasl_user(&bind.authentication) {
-                Some(user) => format!("{what} {:?}", text(user)),
-                None => what,
+            let mut what = format!("{:?} {:?}", text(bind.name), bind.authentication);
+            let (user, authz_id) = sasl_names(&bind.authentication).unwrap_or_default();
+            for (before, name) in [("", user), (" as", authz_id)].into_iter().filter(|(_, name)| !name.is_empty()) {
+                let _ = write!(what, "{before} {:?}", text(name));
             }
+            what
         }
         Request::Search(search) => format!("{:?}", text(search.base)),
         Request::Compare(compare) => format!("{:?} {}", text(compare.dn), word(compare.assertion.attribute)),
@@ -134,17 +135,27 @@ pub fn describe_refused(message: &RequestMessage<'_>) -> String {
     }
 }
 
-/// Returns the user that a SASL message names. A malformed one may have a password in that place.
-fn sasl_user<'a>(authentication: &Authentication<'a>) -> Option<&'a [u8]> {
+/// Returns the user that a SASL message names, and the identity that it wants to act as. Either
+/// can be empty. A malformed message may have a password in their place, so it yields `None`.
+fn sasl_names<'a>(authentication: &Authentication<'a>) -> Option<(&'a [u8], &'a [u8])> {
     let Authentication::Sasl { mechanism, credentials: Some(message) } = *authentication else { return None };
     let parts = |separator| message.splitn(4, move |byte| *byte == separator).collect::<Vec<_>>();
     match Mechanism::find(mechanism)? {
         Mechanism::Plain => match parts(0)[..] {
-            [_, user, [_, ..]] => Some(user),
+            [authz_id, user, [_, ..]] => Some((user, authz_id)),
             _ => None,
         },
-        Mechanism::ScramSha256 | Mechanism::ScramSha256Plus => parts(b',').get(2)?.strip_prefix(b"n="),
-        Mechanism::Anonymous | Mechanism::External => None,
+        Mechanism::ScramSha256 | Mechanism::ScramSha256Plus => match parts(b',')[..] {
+            [_, authz_id, [b'n', b'=', user @ ..], ..] => {
+                Some((user, authz_id.strip_prefix(b"a=").unwrap_or_default()))
+            }
+            _ => None,
+        },
+        Mechanism::External => match message.to_ascii_lowercase()[..] {
+            [b'd', b'n', b':', ..] | [b'u', b':', ..] => Some((b"", message)),
+            _ => None,
+        },
+        Mechanism::Anonymous => None,
     }
 }
 
@@ -184,13 +195,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sasl_bind_shows_its_user_and_never_its_password() {
+    fn a_sasl_bind_shows_its_names_and_never_its_password() {
         for (name, message, user) in [
             ("PLAIN", "\0ada\0secret", r#" "ada""#),
-            ("PLAIN", "u:bob\0a\nda\0secret", r#" "a\nda""#),
+            ("PLAIN", "u:bob\0a\nda\0secret", r#" "a\nda" as "u:bob""#),
             ("PLAIN", "ada\0secret", ""),
             ("PLAIN", "ada\0secret\0", ""),
             ("SCRAM-SHA-256", "n,,n=ada,r=nonce", r#" "ada""#),
+            ("SCRAM-SHA-256", "n,a=u:bob,n=ada,r=nonce", r#" "ada" as "u:bob""#),
+            ("EXTERNAL", "DN:uid=bob", r#" as "DN:uid=bob""#),
+            ("EXTERNAL", "secret", ""),
             ("SCRAM-SHA-256", "c=biws,r=nonce,p=proof", ""),
             ("OTHER", "\0secret\0secret", ""),
         ] {
