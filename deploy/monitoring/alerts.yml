@@ -110,6 +110,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} fails {{ $value | printf \"%.1f\" }} requests per second with result {{ $labels.result }}"
           description: "The diagnostic messages and the node's log say why."
+      - alert: BinderyPassThroughFails
+        # Logins are too rare for BinderyRefusing in a small organisation.
+        expr: increase(bindery_pass_through_unanswered_total[15m]) > increase(bindery_pass_through_answered_total[15m])
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot verify passwords on the other server"
+          description: "Most accounts with a {SASL} password cannot log in. The node's log says why."
       - alert: BinderyPasswordGuessing
         expr: sum(rate(bindery_ldap_operations_total{operation="bind",result=~"invalidCredentials|busy"}[5m])) > 5
         for: 5m

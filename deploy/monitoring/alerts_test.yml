@@ -224,6 +224,25 @@ tests:
             exp_annotations:
               summary: "b fails 0.5 requests per second with result busy"
               description: "The diagnostic messages and the node's log say why."
+  - name: BinderyPassThroughFails
+    interval: 1m
+    input_series:
+      - {series: 'bindery_pass_through_answered_total{instance="a"}', values: "0+10x60"}
+      - {series: 'bindery_pass_through_unanswered_total{instance="a"}', values: "0+1x60"}
+      - {series: 'bindery_pass_through_answered_total{instance="b"}', values: "7x30 7+5x30"}
+      - {series: 'bindery_pass_through_unanswered_total{instance="b"}', values: "0+1x30 30x30"}
+      - {series: 'bindery_pass_through_answered_total{instance="c"}', values: "0x60"}
+      - {series: 'bindery_pass_through_unanswered_total{instance="c"}', values: "0x60"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: BinderyPassThroughFails, exp_alerts: []}
+      - eval_time: 20m
+        alertname: BinderyPassThroughFails
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: b}
+            exp_annotations:
+              summary: "b cannot verify passwords on the other server"
+              description: "Most accounts with a {SASL} password cannot log in. The node's log says why."
+      - {eval_time: 40m, alertname: BinderyPassThroughFails, exp_alerts: []}
   - name: BinderyPasswordGuessing
     interval: 1m
     input_series:

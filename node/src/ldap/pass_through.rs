@@ -47,7 +47,14 @@ impl PassThrough {
         if password.is_empty() {
             return Some(false);
         }
-        let _place = timeout(limits::PASS_THROUGH_TIMEOUT, self.places.acquire()).await.ok()?;
+        let Ok(_place) = timeout(limits::PASS_THROUGH_TIMEOUT, self.places.acquire()).await else {
+            static CROWDED: Repeats = Repeats::none();
+            if let Some(times) = CROWDED.due() {
+                let why = "too many logins are waiting for the other server";
+                tracing::warn!(times, "ldap.pass_through: a password could not be verified: {why}");
+            }
+            return None;
+        };
         let (name, first, servers) = (bind_name(&self.config.name, name), *self.preferred.lock(), &self.config.servers);
         let authentication = Authentication::Simple(password);
         let bind = Request::Bind(BindRequest { version: 3, name: name.as_bytes(), authentication });

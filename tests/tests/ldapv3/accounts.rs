@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::process::{ClusterOptions, Node, SUFFIX};
 use bindery_tests::support::{
-    HASH, TOP, dn, eventually, fails, file, loaded, login, people, person, set_policy, single, text, wait_until,
-    with_tls,
+    HASH, TOP, dn, eventually, fails, file, loaded, login, metric, people, person, set_policy, single, text,
+    wait_until, with_tls,
 };
 use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ChangeOperation::Add;
@@ -43,8 +43,12 @@ fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password()
 
     assert!(!node.admin_ok(&["account", "show", &dn("far")]).contains("{SASL}"));
 
+    let counts = || ["answered", "unanswered"].map(|own| metric(node, &format!("bindery_pass_through_{own}_total")));
+    let [answered, unanswered] = counts();
+    assert_eq!([bind(node, "far", "wrong"), bind(node, "far", "secret")], [49, 0]);
     remote.nodes[0].kill();
     assert_eq!([(); 4].map(|()| bind(node, "far", "secret")), [52; 4]);
+    assert_eq!(counts(), [answered + 2.0, unanswered + 4.0]);
     // Guesses at a local password are slowed down, but lock nobody out.
     let began = Instant::now();
     assert_eq!([(); 14].map(|()| bind(node, "both", "guess")), [52; 14]);

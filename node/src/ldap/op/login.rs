@@ -136,6 +136,7 @@ async fn decide_elsewhere(server: &Server, stored: &[Vec<u8>], proof: Proof<'_>)
     {
         if is_right != Some(true) {
             is_right = remote.verify(name, clear).await;
+            server.activity.passed_through(is_right.is_some());
         }
     }
     is_right

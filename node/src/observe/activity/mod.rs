@@ -31,6 +31,8 @@ pub struct Activity {
     change_log: AtomicBool,
     connections: AtomicU64,
     open: AtomicU64,
+    pass_through_answered: AtomicU64,
+    pass_through_unanswered: AtomicU64,
 }
 
 const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -84,6 +86,17 @@ impl Activity {
         self.open.fetch_add(1, Ordering::Relaxed);
         let number = self.connections.fetch_add(1, Ordering::Relaxed) + 1;
         OpenConnection { activity: self.clone(), number }
+    }
+
+    /// Counts a password that another server was to verify.
+    pub fn passed_through(&self, is_answered: bool) {
+        let count = if is_answered { &self.pass_through_answered } else { &self.pass_through_unanswered };
+        count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many such passwords got a usable answer, and how many did not.
+    pub fn pass_through_totals(&self) -> (u64, u64) {
+        (self.pass_through_answered.load(Ordering::Relaxed), self.pass_through_unanswered.load(Ordering::Relaxed))
     }
 
     /// Returns the number of open connections.

@@ -97,6 +97,11 @@ impl Sources {
         let help = "Maximum number of concurrent LDAP connections. Further clients have to wait.";
         text.gauge("bindery_ldap_connections_limit", help, self.connections_max);
         text.counter("bindery_ldap_connections_total", "LDAP connections since startup.", activity.connections());
+        let (answered, unanswered) = activity.pass_through_totals();
+        let help = "Passwords that a server of ldap.pass_through has accepted or refused.";
+        text.counter("bindery_pass_through_answered_total", help, answered);
+        let help = "Passwords for which no server of ldap.pass_through gave a usable answer.";
+        text.counter("bindery_pass_through_unanswered_total", help, unanswered);
     }
 
     fn checkpoints(&self, text: &mut Exposition, status: &ClusterStatus) {
