@@ -217,3 +217,8 @@ fn a_read_that_shows_more_than_was_confirmed_is_found() {
 fn a_write_that_overtakes_its_predecessor_is_found() {
     finds(Flaw::LooseChains, &["chain order"]);
 }
+
+#[test]
+fn a_bulk_load_that_is_not_on_disk_is_found() {
+    finds(Flaw::UnsyncedLoad, &["load durability"]);
+}

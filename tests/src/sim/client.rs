@@ -1,5 +1,7 @@
 //! Simulated clients. They call into a node directly, as its LDAP sessions would.
 
+mod load;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -24,6 +26,7 @@ use super::history::{Action, Id, Outcome, Read, mark};
 use super::node::write::Writes;
 use super::node::{SimNode, Unanswered};
 use crate::faulty_file::Rng;
+pub use load::Loads;
 
 /// The suffix of the simulated directory.
 const SUFFIX: &str = "dc=example,dc=com";
@@ -57,18 +60,23 @@ impl Client {
         tokio::spawn(self.clone().watch());
         tokio::spawn(self.clone().reads());
         tokio::spawn(self.clone().first_local_read());
+        if let Some(loads) = &self.node.loads {
+            tokio::spawn(self.clone().loads(loads.clone()));
+            tokio::spawn(self.clone().receives(loads.clone()));
+        }
         for number in 1..=writers {
             tokio::spawn(Client { seed: self.seed.wrapping_add(number), ..self.clone() }.writes());
         }
     }
 
     /// Bootstraps the directory and adds the suffix entry, if this node leads before they exist.
+    /// A bulk load brings its own suffix entry.
     async fn found(self) {
-        let context = [("objectClass", vec!["domain".to_owned()]), ("dc", vec!["example".to_owned()])];
         loop {
             sleep(POLL_INTERVAL).await;
             let view = self.directory.view();
-            if view.settings().is_bootstrapped() && view.locate(SUFFIX, &Identity::Admin).is_ok() {
+            let needs_suffix = || self.node.loads.is_none() && view.locate(SUFFIX, &Identity::Admin).is_err();
+            if view.settings().is_bootstrapped() && !needs_suffix() {
                 return;
             }
             if self.cluster.status().role != Role::Leader || self.directory.damage().is_some() {
@@ -76,7 +84,7 @@ impl Client {
             }
             let level = self.directory.feature_level() + 1;
             let command = if view.settings().is_bootstrapped() {
-                add(&view, SUFFIX, &context)
+                add::prepare(&view, &Identity::Admin, suffix_entry())
             } else if level <= FEATURE_LEVEL && (level < CHAINS_LEVEL || self.node.flaw != Flaw::LooseChains) {
                 configure::prepare(&Identity::Admin, Operation::FeatureRaise(FeatureRaise { level }))
             } else {
@@ -99,7 +107,7 @@ impl Client {
                 continue;
             }
             if rng.below(10) < SHARED_OF_TEN {
-                let dn = format!("uid=shared-{},{SUFFIX}", rng.below(SHARED_NAMES));
+                let dn = shared_name(rng.below(SHARED_NAMES));
                 let state = self.node.history.state(&dn, view.applied_index());
                 let action = match state {
                     None => Action::Add,
@@ -201,7 +209,7 @@ impl Client {
                 if self.node.flaw == Flaw::ShowsMore {
                     view = self.directory.view();
                 }
-                self.look(&format!("uid=shared-{},{SUFFIX}", rng.below(SHARED_NAMES)), floor, &view, true);
+                self.look(&shared_name(rng.below(SHARED_NAMES)), floor, &view, true);
             }
         }
     }
@@ -213,7 +221,7 @@ impl Client {
             sleep(POLL_INTERVAL).await;
         }
         let owed = self.node.owed_index.load(Ordering::Relaxed);
-        self.look(&format!("uid=shared-0,{SUFFIX}"), owed, &self.directory.view(), false);
+        self.look(&shared_name(0), owed, &self.directory.view(), false);
     }
 
     fn look(&self, dn: &str, floor: u64, view: &ReadView, confirmed: bool) {
@@ -269,32 +277,43 @@ fn founding() -> Result<Command, OpError> {
     bootstrap::prepare(&Schema::shipped(), request)
 }
 
-fn add(view: &ReadView, dn: &str, attributes: &[(&str, Vec<String>)]) -> Result<Command, OpError> {
-    let bytes = |values: &Vec<String>| values.iter().map(|value| value.clone().into_bytes()).collect();
+fn shared_name(number: u64) -> String {
+    format!("uid=shared-{number},{SUFFIX}")
+}
+
+fn entry(dn: &str, attributes: &[(&str, &[&str])]) -> AddRequest {
+    let bytes = |values: &[&str]| values.iter().map(|value| value.as_bytes().to_vec()).collect();
     let attributes = attributes.iter().map(|(name, values)| ((*name).to_owned(), bytes(values))).collect();
-    add::prepare(view, &Identity::Admin, AddRequest { dn: dn.to_owned(), attributes })
+    AddRequest { dn: dn.to_owned(), attributes }
+}
+
+fn suffix_entry() -> AddRequest {
+    entry(SUFFIX, &[("objectClass", &["domain"]), ("dc", &["example"])])
+}
+
+/// Returns the entry that operation `id` adds.
+fn person(dn: &str, id: Id, rng: &mut Rng) -> AddRequest {
+    let uid = dn.split_once(',').and_then(|(rdn, _)| rdn.strip_prefix("uid=")).unwrap_or_default();
+    let attributes: [(&str, &[&str]); _] = [
+        ("objectClass", &["inetOrgPerson", "posixAccount"]),
+        ("uid", &[uid]),
+        ("cn", &[uid]),
+        ("sn", &["Simulated"]),
+        ("uidNumber", &["0"]),
+        ("gidNumber", &["0"]),
+        ("homeDirectory", &["/"]),
+        ("description", &[&id.to_string()]),
+        ("street", &[&"x".repeat(rng.below(TEXT_BYTES) as usize + 1)]),
+    ];
+    entry(dn, &attributes)
 }
 
 fn command(view: &ReadView, dn: &str, action: Action, id: Id, rng: &mut Rng) -> Result<Command, OpError> {
-    let one = |value: &str| vec![value.to_owned()];
     let change = |kind, name: &str, value: String| (kind, name.to_owned(), vec![value.into_bytes()]);
     let count = change(ChangeKind::Increment, "uidNumber", "1".into());
     let changes = match action {
-        Action::Add => {
-            let uid = dn.split_once(',').and_then(|(rdn, _)| rdn.strip_prefix("uid=")).unwrap_or_default();
-            let attributes = [
-                ("objectClass", vec!["inetOrgPerson".into(), "posixAccount".into()]),
-                ("uid", one(uid)),
-                ("cn", one(uid)),
-                ("sn", one("Simulated")),
-                ("uidNumber", one("0")),
-                ("gidNumber", one("0")),
-                ("homeDirectory", one("/")),
-                ("description", one(&id.to_string())),
-                ("street", one(&"x".repeat(rng.below(TEXT_BYTES) as usize + 1))),
-            ];
-            return add(view, dn, &attributes);
-        }
+        Action::Add => return add::prepare(view, &Identity::Admin, person(dn, id, rng)),
+        Action::Load => unreachable!("a load builds its own commands"),
         Action::Delete => {
             return delete::prepare(view, &Identity::Admin, DeleteRequest { dn: dn.to_owned(), subtree: false });
         }

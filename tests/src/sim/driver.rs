@@ -96,6 +96,8 @@ impl Driver {
         let authenticates = plan.flaw == Flaw::None && rng.below(4) > 0;
         let grows = plan.flaw == Flaw::None && rng.below(3) == 0;
         let founders = if grows { 1 + rng.below(plan.nodes as u64) as usize } else { plan.nodes };
+        let has_load = plan.flaw == Flaw::UnsyncedLoad || (plan.flaw == Flaw::None && rng.below(4) == 0);
+        let loads = has_load.then(Arc::default);
         let ports = Arc::new(Mutex::new(vec![node::FIRST_PORT; plan.nodes]));
         let nodes: Vec<Arc<SimNode>> = (0..plan.nodes)
             .map(|number| {
@@ -116,6 +118,9 @@ impl Driver {
                     rotten: AtomicBool::new(false),
                     intact: AtomicBool::new(true),
                     repairs: AtomicU64::new(0),
+                    fetches: AtomicU64::new(0),
+                    applying: Mutex::default(),
+                    loads: loads.clone(),
                     lookups_hang_until_us: AtomicU64::new(0),
                     boots: AtomicU64::new(0),
                     ahead_us: AtomicI64::new(rng.below(CLOCK_ERROR_US) as i64),
@@ -166,6 +171,7 @@ impl Driver {
     pub fn run(mut self) -> Result<Outcome, Failure> {
         let result = self.live();
         self.replaced.repaired = self.nodes.iter().map(|node| node.repairs.load(Ordering::Relaxed)).sum();
+        self.replaced.fetched = self.nodes.iter().map(|node| node.fetches.load(Ordering::Relaxed)).sum();
         let trace = self.history.trace();
         let (acknowledged, unknown) = self.history.counts();
         match result {
@@ -175,7 +181,10 @@ impl Driver {
     }
 
     fn live(&mut self) -> Result<(), String> {
-        self.wait("the cluster serves", |d| d.history.counts().0 >= 10)?;
+        match self.nodes[0].loads.clone() {
+            Some(loads) => self.wait("a load begins", |_| loads.count() > 0)?,
+            None => self.wait("the cluster serves", |d| d.history.counts().0 >= 10)?,
+        }
         (0..self.nodes.len()).for_each(|n| self.copy_disk(n));
         let kinds = self.fault_kinds();
         let longest_pause_ms = if self.plan.flaw == Flaw::None && self.rng.below(3) == 0 { 300 } else { 1500 };
@@ -370,6 +379,7 @@ impl Driver {
             self.nodes[n].disk.lock().never_fail();
         }
         self.wait("all nodes run", |d| d.hosts.iter().all(Option::is_some))?;
+        self.wait("the directory has entries", |d| !d.history.names().is_empty())?;
         let (before, _) = self.history.counts();
         self.wait("writes are acknowledged again", |d| d.history.counts().0 >= before + 10)?;
         self.writing(false);
@@ -430,6 +440,7 @@ impl Flaw {
         match self {
             Flaw::LostSync => Some(|file| !is_meta(file)),
             Flaw::ForgottenVote => Some(is_meta),
+            Flaw::UnsyncedLoad => Some(|file| file.ends_with("store.loading")),
             Flaw::None
             | Flaw::ReadsWithoutBarrier
             | Flaw::ShowsMore

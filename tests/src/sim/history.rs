@@ -27,6 +27,8 @@ pub enum Action {
     Exchange(Id),
     /// Like `Exchange`, but states the condition as an assertion (RFC 4528).
     Assert(Id),
+    /// Commits a bulk load that contains the entry.
+    Load,
 }
 
 /// The result that the client received.
@@ -109,6 +111,10 @@ pub enum Event<'a> {
     /// A node applied a log entry that may carry an operation. `first` is set if no node had
     /// applied it before.
     Applied { node: usize, entry: &'a Logged, first: bool, operation: Option<&'a Operation> },
+    /// A node has made its store of a bulk load durable.
+    Staged { node: usize, load: u64 },
+    /// A node has reached the commit of a bulk load without that store.
+    LacksLoad { node: usize, load: u64 },
     /// A client received a result.
     Returned { operation: &'a Operation },
     /// A client read an entry.
@@ -145,7 +151,7 @@ impl Past {
     pub fn effect(operation: &Operation, before: Option<Present>) -> Option<Option<Present>> {
         let changed = |p: Present| Some(Some(Present { count: p.count + 1, last: operation.id }));
         match (operation.action, before) {
-            (Action::Add, None) => Some(Some(Present { count: 0, last: operation.id })),
+            (Action::Add | Action::Load, None) => Some(Some(Present { count: 0, last: operation.id })),
             (Action::Delete, Some(_)) => Some(None),
             (Action::Increment, Some(p)) => changed(p),
             (Action::Exchange(from) | Action::Assert(from), Some(p)) if p.last == from => changed(p),

@@ -5,6 +5,7 @@
 //! the [`network`] connects the hosts, and [`client`] generates the workload. [`history`] records
 //! the events, and each file in [`property`] checks one invariant.
 
+mod bundle;
 pub mod client;
 pub mod driver;
 pub mod history;
@@ -35,6 +36,8 @@ pub enum Flaw {
     TrustedDisk,
     /// Nodes propose chains below the feature level that keeps their order.
     LooseChains,
+    /// The disk acknowledges syncs of a bulk load's staging store without performing them.
+    UnsyncedLoad,
 }
 
 /// The parameters of a simulation.
@@ -49,7 +52,7 @@ pub struct Plan {
     pub flaw: Flaw,
 }
 
-const FLAWS: [(Flaw, &str); 8] = [
+const FLAWS: [(Flaw, &str); 9] = [
     (Flaw::None, "none"),
     (Flaw::LostSync, "lost-sync"),
     (Flaw::ForgottenVote, "forgotten-vote"),
@@ -58,6 +61,7 @@ const FLAWS: [(Flaw, &str); 8] = [
     (Flaw::LongLease, "long-lease"),
     (Flaw::TrustedDisk, "trusted-disk"),
     (Flaw::LooseChains, "loose-chains"),
+    (Flaw::UnsyncedLoad, "unsynced-load"),
 ];
 
 impl fmt::Display for Plan {
@@ -104,6 +108,8 @@ pub struct Replaced {
     pub restored: u64,
     /// Fetched again after a bit had flipped.
     pub repaired: u64,
+    /// Fetched because the node lacked a bulk load.
+    pub fetched: u64,
     /// Given up by a node that had noticed its removal.
     pub retired: u64,
 }

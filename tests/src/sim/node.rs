@@ -30,7 +30,7 @@ use tonic::service::InterceptorLayer;
 use tonic::transport::{Channel, Uri};
 
 use super::Flaw;
-use super::client::Client;
+use super::client::{Client, Loads};
 use super::history::{Event, History};
 use super::network::{Dialler, Net};
 use crate::faulty_file::{FaultyFiles, LogDisk, Rng};
@@ -84,6 +84,12 @@ pub struct SimNode {
     pub intact: AtomicBool,
     /// How often it has fetched a new store.
     pub repairs: AtomicU64,
+    /// How often it has fetched a store because it lacked a bulk load.
+    pub fetches: AtomicU64,
+    /// The entries that it is applying, or has applied last.
+    pub applying: Mutex<Vec<Committed>>,
+    /// Shared by all nodes, and set if a bulk load fills the directory.
+    pub loads: Option<Arc<Loads>>,
     /// The node's name server answers no lookup before this time.
     pub lookups_hang_until_us: AtomicU64,
     /// The number of starts so far.
@@ -166,6 +172,7 @@ impl Machine for Watched {
     }
 
     fn apply(&self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
+        self.node.applying.lock().clone_from(&entries);
         let replies = self.machine.apply(entries.clone())?;
         if self.node.restored.load(Ordering::Relaxed) {
             // A restored node has no clients and no peers, so it must apply only blank entries.
@@ -174,11 +181,16 @@ impl Machine for Watched {
             }
             return Ok(replies);
         }
-        let may_have_copy = self.node.repairs.load(Ordering::Relaxed) > 0 || Arc::strong_count(&self.transfers) > 1;
+        let has_fetched = self.node.fetches.load(Ordering::Relaxed) > 0;
+        let may_have_copy =
+            has_fetched || self.node.repairs.load(Ordering::Relaxed) > 0 || Arc::strong_count(&self.transfers) > 1;
         for (entry, reply) in entries.iter().zip(&replies) {
             if reply.is_empty() && may_have_copy && self.node.history.has(entry) {
                 // The copy already contained the entry.
                 self.node.history.see(&Event::Installed { node: self.node.number, index: entry.position.index });
+            } else if reply.is_empty() && has_fetched && matches!(entry.body, Body::Command { .. }) {
+                // This is the commit of a load, and the nodes that have its store are behind.
+                self.node.history.applied(self.node.number, entry, &repair::reply_to(&self.node, entry)?);
             } else {
                 self.node.history.applied(self.node.number, entry, reply);
             }
@@ -391,7 +403,8 @@ async fn live(
     *node.directory.lock() = Some(directory.clone());
     let mut rng = Rng::new(node.seed.wrapping_mul(0x9e37_79b9).wrapping_add(boot));
     if let Some(files) = node.flaw.unsynced_files() {
-        disk.skip_syncs_after(HONEST_CALLS + rng.below(HONEST_CALLS), files);
+        let honest_calls = if node.flaw == Flaw::UnsyncedLoad { 0 } else { HONEST_CALLS + rng.below(HONEST_CALLS) };
+        disk.skip_syncs_after(honest_calls, files);
     }
     let randomness = Arc::new(SimRandomness(Mutex::new(Rng::new(rng.next()))));
     let cluster = Cluster::start(

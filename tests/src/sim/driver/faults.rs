@@ -88,6 +88,7 @@ impl Driver {
             // A lease matters only to a leader that is cut off.
             Flaw::LongLease => vec![Fault::CutOff],
             Flaw::TrustedDisk => vec![Fault::Outvote],
+            Flaw::UnsyncedLoad => vec![Fault::Crash],
             // With a flaw, nodes trust their disks, so a rollback would fail the run by itself.
             _ => ALL.into_iter().take_while(|fault| !matches!(fault, Fault::Outvote)).collect(),
         }

@@ -1,4 +1,4 @@
-//! Repairs a simulated node's damaged store.
+//! Replaces a simulated node's store if it is damaged, or lacks a bulk load.
 //!
 //! The product's fetch blocks a thread while it talks to a peer, which a simulation cannot do. The
 //! copy therefore arrives at once. It has the state of the node that has applied most.
@@ -9,12 +9,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bindery_directory::{Directory, DirectoryError};
-use bindery_raft::{Machine, MachineError};
+use bindery_raft::{Committed, Machine, MachineError};
 use bindery_store::FileSystem;
+use bytes::Bytes;
 
 use super::machine::{DirectoryMachine, Fetch, Sources};
 use super::{STORE_FOLDER, SimNode, open_directory};
 use crate::faulty_file::FaultyFiles;
+use crate::sim::history::Event;
 
 /// Until the scrub, reads, writes and snapshots have the chance to meet the damage first.
 const SCRUB_AFTER: Duration = Duration::from_secs(2);
@@ -25,44 +27,89 @@ type AnyError = Box<dyn std::error::Error + Send + Sync>;
 struct Fetcher(Arc<SimNode>);
 
 impl Fetch for Fetcher {
+    /// The node lacks the bulk load that the entry `contains` commits.
+    fn fetch(&self, directory: &Directory, contains: u64, _: Sources<'_>) -> Result<(), MachineError> {
+        let (node, load) = (&self.0, directory.load_under_way().expect("only a load is missing"));
+        node.history.see(&Event::LacksLoad { node: node.number, load });
+        let mut log = node.history.committed();
+        let is_new = |entry: &&Committed| entry.position.index <= contains && !node.history.has(entry);
+        log.extend(node.applying.lock().iter().filter(is_new).cloned());
+        copy_into(node, directory, log).map_err(failed)?;
+        node.fetches.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn try_fetch(&self, directory: &Directory, _: u64, _: Sources<'_>) -> Result<bool, MachineError> {
+        repair(&self.0, directory).map(|()| true).map_err(failed)
+    }
+}
+
+/// Gives the source of a copy the bulk load that its log commits.
+struct Stager(Arc<SimNode>);
+
+impl Fetch for Stager {
     fn fetch(&self, directory: &Directory, _: u64, _: Sources<'_>) -> Result<(), MachineError> {
-        copy_into(&self.0, directory).map_err(|error| MachineError::new(format!("fetch: {error}")))
+        let (loads, load) = self.0.loads.as_ref().zip(directory.load_under_way()).expect("only a load is missing");
+        loads.stage(directory, load).map_err(|error| failed(error.into()))
     }
 }
 
-fn try_open(node: &Arc<SimNode>, disk: &FaultyFiles) -> Result<(Directory, DirectoryMachine), DirectoryError> {
+fn failed(error: AnyError) -> MachineError {
+    MachineError::new(format!("fetch: {error}"))
+}
+
+fn try_open(
+    disk: &FaultyFiles,
+    fetcher: impl Fetch + 'static,
+) -> Result<(Directory, DirectoryMachine), DirectoryError> {
     let directory = open_directory(disk, STORE_FOLDER)?;
-    Ok((directory.clone(), DirectoryMachine::new(directory, Arc::new(Fetcher(node.clone())))?))
+    Ok((directory.clone(), DirectoryMachine::new(directory, Arc::new(fetcher))?))
 }
 
-fn copy_into(node: &Arc<SimNode>, directory: &Directory) -> Result<(), AnyError> {
-    if !node.rotten.load(Ordering::Relaxed) {
-        return Err("the store is damaged, although no bit was flipped".into());
-    }
-    let (source, machine) = try_open(node, &FaultyFiles::default())?;
-    machine.apply(node.history.committed())?;
+/// Applies `log` to a new directory. Returns it and the replies.
+fn replay(node: &Arc<SimNode>, log: Vec<Committed>) -> Result<(Directory, Vec<Bytes>), AnyError> {
+    let (directory, machine) = try_open(&FaultyFiles::default(), Stager(node.clone()))?;
+    Ok((directory, machine.apply(log)?))
+}
+
+/// Returns the reply to the next entry of the history, which no node has executed yet.
+pub fn reply_to(node: &Arc<SimNode>, entry: &Committed) -> Result<Bytes, MachineError> {
+    let log = node.history.committed().into_iter().chain([entry.clone()]).collect();
+    Ok(replay(node, log).map_err(failed)?.1.pop().unwrap_or_default())
+}
+
+fn copy_into(node: &Arc<SimNode>, directory: &Directory, log: Vec<Committed>) -> Result<(), AnyError> {
+    let (source, _) = replay(node, log)?;
     let (mut reader, mut writer) = (source.snapshot()?, directory.begin_install()?);
     while let Some(chunk) = reader.next_chunk(1 << 20)? {
         writer.chunk(&chunk)?;
     }
     writer.finish()?;
     let index = directory.view().applied_index();
-    node.history.note(node.number, format_args!("is repaired up to {index}"));
+    node.history.note(node.number, format_args!("has fetched a copy up to {index}"));
+    Ok(())
+}
+
+fn repair(node: &Arc<SimNode>, directory: &Directory) -> Result<(), AnyError> {
+    if !node.rotten.load(Ordering::Relaxed) {
+        return Err("the store is damaged, although no bit was flipped".into());
+    }
+    copy_into(node, directory, node.history.committed())?;
     node.repairs.fetch_add(1, Ordering::Relaxed);
     Ok(())
 }
 
 /// Opens the node's directory, and replaces a store that is too damaged to open.
 pub fn open(node: &Arc<SimNode>, disk: &FaultyFiles) -> Result<(Directory, DirectoryMachine), AnyError> {
-    match try_open(node, disk) {
+    match try_open(disk, Fetcher(node.clone())) {
         Err(error) if error.is_damage() => {
             // The product empties its work folder at each start.
             let work = format!("/fetched-{}", node.boots.load(Ordering::Relaxed));
             let fetched = open_directory(disk, &work)?;
-            copy_into(node, &fetched)?;
+            repair(node, &fetched)?;
             fetched.replace_store_in(Path::new(STORE_FOLDER))?;
             disk.sync_dir(Path::new(&work))?;
-            Ok(try_open(node, disk)?)
+            Ok(try_open(disk, Fetcher(node.clone()))?)
         }
         opened => Ok(opened?),
     }

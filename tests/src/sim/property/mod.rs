@@ -5,6 +5,7 @@ mod digest_equality;
 mod election_safety;
 mod exactly_once;
 mod linearizability;
+mod load_durability;
 mod log_matching;
 mod no_resurrection;
 mod state_machine_safety;
@@ -31,6 +32,7 @@ pub fn all(nodes: usize) -> Vec<Box<dyn Property>> {
         Box::new(chain_order::ChainOrder),
         Box::new(no_resurrection::NoResurrection),
         Box::new(uniqueness::Uniqueness),
+        Box::new(load_durability::LoadDurability::default()),
         Box::new(digest_equality::DigestEquality::default()),
     ]
 }

@@ -2,6 +2,7 @@
 //! agrees with the model.
 
 use super::{Event, Past, Property};
+use crate::sim::history::Action;
 
 pub struct StateMachineSafety {
     /// The last index that each node has applied since it started.
@@ -37,6 +38,8 @@ impl Property for StateMachineSafety {
                     && let Some(operation) = operation
                     && let Some((at, done)) = operation.committed
                     && at == index
+                    // The model knows nothing of leases, so it cannot predict a refused commit.
+                    && (done || operation.action != Action::Load)
                 {
                     let state = past.state(&operation.dn, index - 1);
                     if Past::effect(operation, state).is_some() != done {
