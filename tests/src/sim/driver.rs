@@ -119,7 +119,6 @@ impl Driver {
                     intact: AtomicBool::new(true),
                     repairs: AtomicU64::new(0),
                     fetches: AtomicU64::new(0),
-                    applying: Mutex::default(),
                     loads: loads.clone(),
                     lookups_hang_until_us: AtomicU64::new(0),
                     boots: AtomicU64::new(0),

@@ -322,6 +322,12 @@ impl History {
         self.state.lock().past.log.get(&entry.position.index).is_some_and(|known| known.position == entry.position)
     }
 
+    /// Returns whether `entry` tries to commit a bulk load.
+    pub fn commits_load(&self, entry: &Committed) -> bool {
+        let Body::Command { payload, .. } = &entry.body else { return false };
+        marked(payload).is_some_and(|id| self.state.lock().past.operation(id).action == Action::Load)
+    }
+
     /// Records a node's role and term if they have changed.
     pub fn role(&self, node: usize, role: Role, term: u64) {
         {

@@ -86,8 +86,6 @@ pub struct SimNode {
     pub repairs: AtomicU64,
     /// How often it has fetched a store because it lacked a bulk load.
     pub fetches: AtomicU64,
-    /// The entries that it is applying, or has applied last.
-    pub applying: Mutex<Vec<Committed>>,
     /// Shared by all nodes, and set if a bulk load fills the directory.
     pub loads: Option<Arc<Loads>>,
     /// The node's name server answers no lookup before this time.
@@ -172,7 +170,7 @@ impl Machine for Watched {
     }
 
     fn apply(&self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
-        self.node.applying.lock().clone_from(&entries);
+        repair::foresee_load(&self.node, &entries)?;
         let replies = self.machine.apply(entries.clone())?;
         if self.node.restored.load(Ordering::Relaxed) {
             // A restored node has no clients and no peers, so it must apply only blank entries.
@@ -181,16 +179,12 @@ impl Machine for Watched {
             }
             return Ok(replies);
         }
-        let has_fetched = self.node.fetches.load(Ordering::Relaxed) > 0;
-        let may_have_copy =
-            has_fetched || self.node.repairs.load(Ordering::Relaxed) > 0 || Arc::strong_count(&self.transfers) > 1;
+        let copies = self.node.repairs.load(Ordering::Relaxed) + self.node.fetches.load(Ordering::Relaxed);
+        let may_have_copy = copies > 0 || Arc::strong_count(&self.transfers) > 1;
         for (entry, reply) in entries.iter().zip(&replies) {
             if reply.is_empty() && may_have_copy && self.node.history.has(entry) {
                 // The copy already contained the entry.
                 self.node.history.see(&Event::Installed { node: self.node.number, index: entry.position.index });
-            } else if reply.is_empty() && has_fetched && matches!(entry.body, Body::Command { .. }) {
-                // This is the commit of a load, and the nodes that have its store are behind.
-                self.node.history.applied(self.node.number, entry, &repair::reply_to(&self.node, entry)?);
             } else {
                 self.node.history.applied(self.node.number, entry, reply);
             }

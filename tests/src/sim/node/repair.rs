@@ -27,14 +27,11 @@ type AnyError = Box<dyn std::error::Error + Send + Sync>;
 struct Fetcher(Arc<SimNode>);
 
 impl Fetch for Fetcher {
-    /// The node lacks the bulk load that the entry `contains` commits.
-    fn fetch(&self, directory: &Directory, contains: u64, _: Sources<'_>) -> Result<(), MachineError> {
+    /// Apply calls this only if the node lacks a bulk load.
+    fn fetch(&self, directory: &Directory, _: u64, _: Sources<'_>) -> Result<(), MachineError> {
         let (node, load) = (&self.0, directory.load_under_way().expect("only a load is missing"));
         node.history.see(&Event::LacksLoad { node: node.number, load });
-        let mut log = node.history.committed();
-        let is_new = |entry: &&Committed| entry.position.index <= contains && !node.history.has(entry);
-        log.extend(node.applying.lock().iter().filter(is_new).cloned());
-        copy_into(node, directory, log).map_err(failed)?;
+        copy_into(node, directory).map_err(failed)?;
         node.fetches.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
@@ -72,14 +69,29 @@ fn replay(node: &Arc<SimNode>, log: Vec<Committed>) -> Result<(Directory, Vec<By
     Ok((directory, machine.apply(log)?))
 }
 
-/// Returns the reply to the next entry of the history, which no node has executed yet.
-pub fn reply_to(node: &Arc<SimNode>, entry: &Committed) -> Result<Bytes, MachineError> {
-    let log = node.history.committed().into_iter().chain([entry.clone()]).collect();
-    Ok(replay(node, log).map_err(failed)?.1.pop().unwrap_or_default())
+/// Records a batch with a new commit of a bulk load before the node applies it, with the replies
+/// of a replay. The node may need a copy that has the commit before any other has applied it. Or
+/// its disk may fail when the install is already durable, and then it reports no replies.
+pub fn foresee_load(node: &Arc<SimNode>, entries: &[Committed]) -> Result<(), MachineError> {
+    let (history, Some(first)) = (&node.history, entries.first()) else { return Ok(()) };
+    if node.loads.is_none() || !entries.iter().any(|entry| history.commits_load(entry) && !history.has(entry)) {
+        return Ok(());
+    }
+    let earlier = history.committed().into_iter().filter(|entry| entry.position.index < first.position.index);
+    let (_, replies) = replay(node, earlier.chain(entries.iter().cloned()).collect()).map_err(failed)?;
+    for (entry, reply) in entries.iter().zip(&replies[replies.len() - entries.len()..]) {
+        history.applied(node.number, entry, reply);
+    }
+    // The node's own replies follow, and must be the same.
+    history.see(&match first.position.index.checked_sub(1) {
+        Some(index) => Event::Installed { node: node.number, index },
+        None => Event::Boot { node: node.number },
+    });
+    Ok(())
 }
 
-fn copy_into(node: &Arc<SimNode>, directory: &Directory, log: Vec<Committed>) -> Result<(), AnyError> {
-    let (source, _) = replay(node, log)?;
+fn copy_into(node: &Arc<SimNode>, directory: &Directory) -> Result<(), AnyError> {
+    let (source, _) = replay(node, node.history.committed())?;
     let (mut reader, mut writer) = (source.snapshot()?, directory.begin_install()?);
     while let Some(chunk) = reader.next_chunk(1 << 20)? {
         writer.chunk(&chunk)?;
@@ -94,7 +106,7 @@ fn repair(node: &Arc<SimNode>, directory: &Directory) -> Result<(), AnyError> {
     if !node.rotten.load(Ordering::Relaxed) {
         return Err("the store is damaged, although no bit was flipped".into());
     }
-    copy_into(node, directory, node.history.committed())?;
+    copy_into(node, directory)?;
     node.repairs.fetch_add(1, Ordering::Relaxed);
     Ok(())
 }

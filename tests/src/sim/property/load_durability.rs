@@ -1,4 +1,4 @@
-//! A node that has confirmed its store of a bulk load can install it, as long as it keeps its disk.
+//! A node that has confirmed its store of a bulk load can install it, unless it loses its disk.
 //!
 //! The loaded entries are in no log, so these stores are their only copies until the commit.
 
