@@ -14,10 +14,12 @@ use crate::tree::tables;
 use crate::whole::bulk::{Checker, Entries, Joiner, Problem, Resolver, SortSpace};
 use crate::whole::bundle::{self, Framer, PARTS_MAX};
 use bindery_model::ldif::AttributeLine;
-use bindery_store::TreeId;
+use bindery_store::{File, FileSystem, TreeId};
 use std::assert_matches;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::io;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 
 const LEASE_US: u64 = 60_000_000;
 /// A small budget, to force the sorters to spill.
@@ -64,7 +66,7 @@ fn make_bundle(node: &Node, terms: LoadTerms, entries: &[Add], checkers: usize) 
 
 fn make_joined(node: &Node, terms: LoadTerms, entries: &[Add], checkers: usize, at_once: bool) -> Made {
     let folder = tempfile::tempdir().unwrap();
-    let files: Arc<dyn bindery_store::FileSystem> = Arc::new(OsFiles);
+    let files: Arc<dyn FileSystem> = Arc::new(OsFiles);
     let sort_space =
         |name: String| SortSpace { files: files.clone(), prefix: folder.path().join(name), budget_bytes: BUDGET_BYTES };
     let load = terms.position.index;
@@ -421,6 +423,59 @@ fn a_staged_load_survives_a_restart_and_a_node_without_it_stops_at_the_commit() 
     }
     writer.finish().unwrap();
     assert_eq!(dump(&other.settled()), dump(&node.settled()));
+}
+
+/// Fails to open the staging store with this error number, unless it is 0.
+struct Failing(AtomicI32);
+
+impl FileSystem for Failing {
+    fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn File>> {
+        match self.0.load(Ordering::SeqCst) {
+            number @ 1.. if path.ends_with("store.loading") => Err(io::Error::from_raw_os_error(number)),
+            _ => OsFiles.open(path, create),
+        }
+    }
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        OsFiles.rename(from, to)
+    }
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        OsFiles.remove(path)
+    }
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        OsFiles.exists(path)
+    }
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        OsFiles.sync_dir(path)
+    }
+    fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        OsFiles.create_dir_all(path)
+    }
+    fn list(&self, path: &Path) -> io::Result<Vec<PathBuf>> {
+        OsFiles.list(path)
+    }
+}
+
+#[test]
+fn a_staged_load_is_kept_while_it_cannot_be_read_but_not_if_it_is_damaged() {
+    const BAD_SECTOR: i32 = 5;
+    const TOO_MANY_FILES: i32 = 24;
+    let mut node = Node::founded();
+    let made = make(&mut node, &people(10), 1);
+    node.directory.checkpoint().unwrap();
+    let commit = [node.entry(made.commit().to_payload().unwrap())];
+    let Node { directory, folder, .. } = node;
+    drop(directory);
+    std::fs::write(folder.path().join("store.loading"), vec![7; 1 << 20]).unwrap();
+    assert!(!open(folder.path()).has_staged_load().unwrap());
+
+    made.receive(&open(folder.path())).unwrap();
+    let files = Arc::new(Failing(AtomicI32::new(0)));
+    // Without a reply, the node fetches a copy. After an error, it stops and can start again.
+    for (error, replies) in [(BAD_SECTOR, Some(0)), (TOO_MANY_FILES, None), (0, Some(1))] {
+        files.0.store(error, Ordering::SeqCst);
+        let directory = Directory::open(files.clone(), folder.path(), options()).unwrap();
+        assert_eq!(directory.apply(&commit).ok().map(|own| own.len()), replies, "error {error}");
+    }
 }
 
 #[test]

@@ -21,12 +21,14 @@ use crate::state::meta;
 use crate::tree::records::Published;
 use crate::tree::tables::HISTORY;
 use crate::tree::tables::{self, META, META_LOADED};
-use bindery_store::{FileSystem, Store, StoreOptions};
+use bindery_store::{FileSystem, Store, StoreError, StoreOptions};
 use std::path::Path;
 use std::sync::Arc;
 
 /// The start of a load bundle's description. The log index at which the load began follows.
 const ABOUT: &[u8] = b"load";
+/// The error number of a sector that the disk cannot read.
+const EIO: i32 = 5;
 
 fn about(load: u64) -> Vec<u8> {
     [ABOUT, &load.to_be_bytes()].concat()
@@ -91,17 +93,23 @@ impl LoadWriter {
     }
 }
 
-/// Returns the log index and digest of the load, if the store is marked as complete.
-fn loaded(store: &Store) -> Result<Option<(u64, Digest)>, DirectoryError> {
+/// Opens the staging store. Also returns its load's log index and digest, if it is complete.
+fn open(
+    files: &Arc<dyn FileSystem>,
+    folder: &Path,
+    options: StoreOptions,
+) -> Result<(Store, Option<(u64, Digest)>), StoreError> {
+    let store = Store::open(files.clone(), &Source::Load.path(folder), options)?;
     let parse = |bytes: &[u8]| {
         let (load, digest) = bytes.split_at_checked(8)?;
         Some((tables::parse_u64(load)?, Digest::from_be_bytes(digest.try_into().ok()?)))
     };
-    Ok(store.view().get(META, META_LOADED, parse)?.flatten())
+    let mark = store.view().get(META, META_LOADED, parse)?.flatten();
+    Ok((store, mark))
 }
 
 /// Brings the staging store up to the log position of `switch` and makes it durable, ready to be
-/// installed. Returns false if this node has no complete store for that load.
+/// installed. Returns false if this node has no complete, readable store for that load.
 pub(crate) fn prepare_switch(
     files: &Arc<dyn FileSystem>,
     folder: &Path,
@@ -112,10 +120,13 @@ pub(crate) fn prepare_switch(
     if !install::exists(&**files, folder, Source::Load)? {
         return Ok(false);
     }
-    let store = Store::open(files.clone(), &Source::Load.path(folder), options)?;
-    if loaded(&store)? != Some((switch.load, switch.digest)) {
-        return Ok(false);
-    }
+    let store = match open(files, folder, options) {
+        Ok((store, mark)) if mark == Some((switch.load, switch.digest)) => store,
+        Ok(_) => return Ok(false),
+        // A bad sector would stop every replay here, whereas another node may have a copy.
+        Err(StoreError::Io { source, .. }) if source.raw_os_error() == Some(EIO) => return Ok(false),
+        Err(error) => return Err(error.into()),
+    };
     let mut txn = store.begin();
     let mut cursor = present.cursor(META);
     let mut found = cursor.seek_first()?;
@@ -155,7 +166,8 @@ pub(crate) fn prepare_switch(
     Ok(true)
 }
 
-/// Removes the staging store if it is incomplete, or if `state` shows that its load has ended.
+/// Removes the staging store if it is incomplete or damaged, or if `state` shows that its load has
+/// ended.
 pub(crate) fn forget(
     files: &Arc<dyn FileSystem>,
     folder: &Path,
@@ -165,9 +177,12 @@ pub(crate) fn forget(
     if !install::exists(&**files, folder, Source::Load)? {
         return Ok(());
     }
-    // A store that cannot be opened counts as incomplete.
-    let whole = Store::open(files.clone(), &Source::Load.path(folder), options).map_err(DirectoryError::from);
-    let of = whole.and_then(|store| loaded(&store)).ok().flatten();
+    let of = match open(files, folder, options) {
+        Ok((_, of)) => of,
+        Err(StoreError::Corrupt { .. } | StoreError::Format(_)) => None,
+        // The error may pass, and this may be the only copy of a load that the log commits.
+        Err(_) => return Ok(()),
+    };
     let awaited = of.is_some_and(|(load, _)| {
         let begun = state.applied.is_some_and(|applied| applied.index >= load);
         !begun || state.load.as_ref().is_some_and(|present| present.index == load)
