@@ -42,7 +42,7 @@ pub enum RunError {
     /// The data directory is in use or cannot be used.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// The folders of the log and the store cannot be created.
+    /// The folders of the log and the store cannot be examined or created.
     #[error("{data}: {source}", data = data.display())]
     Parts {
         data: PathBuf,
@@ -338,7 +338,8 @@ fn sealed_raft_options(config: &Config) -> Result<Options, RunError> {
 fn clean_up(config: &Config) -> Result<(), RunError> {
     data_dir::finish_recovery(&config.data)
         .map_err(|source| RunError::Recovery { data: config.data.clone(), source })?;
-    if data_dir::restore_was_interrupted(&config.data) {
+    let is_cut_off = data_dir::restore_was_interrupted(&config.data);
+    if is_cut_off.map_err(|source| RunError::Parts { data: config.data.clone(), source })? {
         return Err(data_dir::RestoreCutOff(config.data.clone()).into());
     }
     for folder in [config.load_folder(), config.index_folder(), config.data.join(data_dir::RECOVERING)] {

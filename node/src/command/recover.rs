@@ -124,7 +124,7 @@ fn recover(config: &Config, accepts_loss: bool) -> Result<u64, AnyError> {
 
 /// Refuses a data directory in which the new data could not replace the old.
 fn check(data: &Path) -> Result<(), AnyError> {
-    if restore_was_interrupted(data) {
+    if restore_was_interrupted(data).map_err(|error| format!("{}: {error}", data.display()))? {
         return Err(RestoreCutOff(data.to_owned()).into());
     }
     let before = data.join(BEFORE_RECOVERY);

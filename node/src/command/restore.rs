@@ -80,7 +80,7 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
     let (mut input, _) = bindery_ctl::load::open_bytes(file)?;
     let data = &config.data;
     let _lock = lock::data_directory(data)?;
-    if restore_was_interrupted(data) {
+    if restore_was_interrupted(data).map_err(failed(data))? {
         clear(data).map_err(failed(data))?;
     }
     if let Some(used) = first_used(data).map_err(failed(data))? {

@@ -60,14 +60,17 @@ pub fn commit_recovery(data: &Path) -> io::Result<()> {
 /// step, because each step is durable before the next begins.
 pub fn finish_recovery(data: &Path) -> io::Result<()> {
     let (made, before) = (data.join(RECOVERED), data.join(BEFORE_RECOVERY));
-    if !made.exists() {
+    if !made.try_exists()? {
         return Ok(());
     }
     std::fs::create_dir_all(&before)?;
     let sync = || [&before, data, &made].into_iter().try_for_each(sync_folder);
     sync()?;
-    for part in PARTS.into_iter().filter(|part| made.join(part).exists()) {
-        if data.join(part).exists() {
+    for part in PARTS {
+        if !made.join(part).try_exists()? {
+            continue;
+        }
+        if data.join(part).try_exists()? {
             std::fs::rename(data.join(part), before.join(part))?;
             sync()?;
         }
@@ -83,8 +86,8 @@ pub fn restore_marker(data: &Path) -> PathBuf {
     data.join("restoring")
 }
 
-pub fn restore_was_interrupted(data: &Path) -> bool {
-    restore_marker(data).exists()
+pub fn restore_was_interrupted(data: &Path) -> io::Result<bool> {
+    restore_marker(data).try_exists()
 }
 
 /// The data directory holds only a part of a backup.
@@ -95,6 +98,17 @@ pub struct RestoreCutOff(pub PathBuf);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_that_cannot_be_examined_does_not_count_as_absent() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path();
+        assert!(finish_recovery(data).is_ok() && !restore_was_interrupted(data).unwrap());
+        for path in [data.join(RECOVERED), restore_marker(data)] {
+            std::os::unix::fs::symlink(&path, &path).unwrap();
+        }
+        assert!(finish_recovery(data).is_err() && restore_was_interrupted(data).is_err());
+    }
 
     #[test]
     fn a_recovery_resumes_after_a_crash_at_any_step() {

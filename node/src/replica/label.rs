@@ -50,7 +50,8 @@ pub fn check(data: &Path) -> Result<(), ForeignStore> {
 
 /// Removes a label that has outlived the store's file. It says nothing about the next one.
 pub fn remove_stale(data: &Path) -> io::Result<()> {
-    if data.join(LABEL).exists() && !store_file(data).exists() { fs::remove_file(data.join(LABEL)) } else { Ok(()) }
+    let is_stale = data.join(LABEL).exists() && !store_file(data).try_exists()?;
+    if is_stale { fs::remove_file(data.join(LABEL)) } else { Ok(()) }
 }
 
 /// Labels the store with the node's cluster, if it has joined one.

@@ -28,31 +28,42 @@ fn fingerprint(mark: &Metadata) -> String {
 /// Returns whether, after `since`, the directory was moved into place or a log segment was
 /// restored with its old mtime. `mv` and `rsync` leave a ctime that is later than the mtime,
 /// whereas the node's own writes set both together.
-fn is_touched(data: &Path, since: (i64, i64)) -> bool {
-    let log = fs::read_dir(data.join("raft/log")).into_iter().flatten().flatten();
-    let segments = log.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b"seg-"));
-    let files = segments.map(|entry| if entry.path().is_dir() { entry.path().join("db") } else { entry.path() });
-    let mut files = files.chain([data.to_owned()]).filter_map(|path| fs::metadata(path).ok());
-    files.any(|file| changed_at(&file) > since.max((file.mtime(), file.mtime_nsec())))
+fn is_touched(data: &Path, since: (i64, i64)) -> io::Result<bool> {
+    let mut paths = vec![data.to_owned()];
+    for entry in if_found(fs::read_dir(data.join("raft/log")))?.into_iter().flatten() {
+        let entry = entry?;
+        if entry.file_name().as_encoded_bytes().starts_with(b"seg-") {
+            paths.push(if entry.path().is_dir() { entry.path().join("db") } else { entry.path() });
+        }
+    }
+    let files: Vec<_> = paths.iter().map(|path| if_found(fs::metadata(path))).collect::<Result<_, _>>()?;
+    Ok(files.iter().flatten().any(|file| changed_at(file) > since.max((file.mtime(), file.mtime_nsec()))))
+}
+
+/// Any other error must stop the start, because it could hide a rollback.
+fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// Checks the seal. This must run before the process changes anything in `data`. A broken seal
 /// stays broken across restarts, until [`renew`] is called.
 pub fn inspect(data: &Path) -> io::Result<DiskHistory> {
-    let seal = match fs::read(data.join(SEAL)) {
-        Ok(seal) => String::from_utf8_lossy_owned(seal),
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+    let seal = match if_found(fs::read(data.join(SEAL)))? {
+        Some(seal) => String::from_utf8_lossy_owned(seal),
         // The first release wrote no seal. If such a directory was copied, record that by writing
         // a seal without a mark.
-        Err(_) if data.join("raft/log").exists() && is_touched(data, (0, 0)) => {
+        None if data.join("raft/log").try_exists()? && is_touched(data, (0, 0))? => {
             fs::write(data.join(SEAL), "\n")?;
             return Ok(DiskHistory::Copied);
         }
-        Err(_) => return Ok(DiskHistory::Untouched),
+        None => return Ok(DiskHistory::Untouched),
     };
     let Some((sealed_mark, sealed_boot)) = seal.split_once('\n') else { return Ok(DiskHistory::Rebooted) };
     let Ok(mark) = fs::metadata(data.join(MARK)) else { return Ok(DiskHistory::Copied) };
-    if fingerprint(&mark) != sealed_mark || is_touched(data, changed_at(&mark)) {
+    if fingerprint(&mark) != sealed_mark || is_touched(data, changed_at(&mark))? {
         fs::remove_file(data.join(MARK))?;
         return Ok(DiskHistory::Copied);
     }
@@ -78,6 +89,18 @@ pub fn renew(data: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_segment_that_cannot_be_examined_does_not_count_as_untouched() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, segment) = (folder.path(), folder.path().join("raft/log/seg-0.log"));
+        fs::create_dir_all(data.join("raft/log")).unwrap();
+        renew(data).unwrap();
+        std::os::unix::fs::symlink(&segment, &segment).unwrap();
+        assert!(inspect(data).is_err());
+        fs::remove_file(segment).unwrap();
+        assert_eq!(inspect(data).unwrap(), DiskHistory::Untouched);
+    }
 
     #[test]
     fn u70_every_way_to_bring_old_files_back_is_noticed_until_the_seal_is_renewed() {

@@ -12,7 +12,7 @@ use proptest::sample::Index;
 use super::log_test::{IDENTITY, append, entry, options};
 use super::{LogStore, StoreOptions};
 use crate::codec::encode_entry;
-use crate::files::LogFiles;
+use crate::files::{LogFiles, OsFiles};
 use crate::options::LogKind;
 use crate::test_files::FaultyFiles;
 use crate::types::{Entry, LogId, make_log_id};
@@ -153,6 +153,23 @@ fn an_unreadable_end_counts_as_a_loss_without_the_mark() {
     disk.files.make_unreadable(&path, bytes.start);
     let (read, known) = disk.read(disk.entries[1].log_id);
     assert!(read.len() < 14 && known > 2 + read.len() as u64, "{} entries, and {known} known", read.len());
+}
+
+#[test]
+fn only_a_bad_sector_makes_the_mark_or_the_metadata_count_as_lost() {
+    for name in ["mark", "meta"] {
+        let disk = Disk::written(20_000, &vec![Step::Append(900); 3]);
+        disk.files.make_unreadable(&Path::new("/log").join(name), 0);
+        assert_eq!(disk.read(disk.entries[0].log_id).0, disk.entries[1..], "{name}");
+
+        let folder = tempfile::tempdir().unwrap();
+        let options = options(LogKind::Segmented, true, Arc::new(OsFiles));
+        assert!(LogStore::remains(folder.path(), &options).is_ok());
+        let path = folder.path().join(name);
+        std::fs::remove_file(&path).unwrap();
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        assert!(LogStore::remains(folder.path(), &options).is_err(), "{name}");
+    }
 }
 
 #[test]

@@ -21,7 +21,7 @@ use super::tail::Tail;
 use super::writer::{Job, Writer};
 use crate::codec::encode_entry;
 use crate::errands::Shortcut;
-use crate::files::LogFiles;
+use crate::files::{LogFiles, is_unreadable};
 use crate::options::{FatalHandler, LogKind};
 use crate::types::{Entry, LogId, Vote};
 
@@ -66,6 +66,16 @@ fn open_meta(path: &Path, options: &StoreOptions) -> Result<Meta, LogError> {
     }
     let (store, body) = SledMeta::open(&path.join(SPLIT_META))?;
     Meta::new(Box::new(store), body.as_deref(), path)
+}
+
+/// Returns `None` for a file that is damaged or unreadable. Other errors may pass, and going on
+/// without the file could hide a loss of writes.
+fn unless_lost<T>(opened: Result<T, LogError>) -> Result<Option<T>, LogError> {
+    match opened {
+        Err(LogError::Damaged { .. }) => Ok(None),
+        Err(LogError::Io { source, .. }) if is_unreadable(&source) => Ok(None),
+        opened => opened.map(Some),
+    }
 }
 
 /// Opens or creates the log in `path`, and verifies the entries that it has.
@@ -145,8 +155,8 @@ impl LogStore {
         if options.kind == LogKind::Sled {
             return Ok(None);
         }
-        let marked = Mark::open(&*options.files, path).map_or(0, |mark| mark.next_index());
-        let meta = open_meta(path, options).ok();
+        let mark = unless_lost(Mark::open(&*options.files, path).map_err(|e| LogError::io(path, e)))?;
+        let (marked, meta) = (mark.map_or(0, |mark| mark.next_index()), unless_lost(open_meta(path, options))?);
         Remains::find(options.files.clone(), path, meta, marked).map_err(|e| LogError::io(path, e))
     }
 
