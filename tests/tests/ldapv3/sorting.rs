@@ -6,7 +6,7 @@ use bindery_tests::client::{Asked, Client, Entry, Found, Search, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::SUFFIX;
-use bindery_tests::support::{TOP, loaded, login, people, single};
+use bindery_tests::support::{TOP, loaded, login, metric, people, single};
 use bindery_wire::control::sort::SortResponse;
 use bindery_wire::control::virtual_list_view::{VlvResponse, VlvTarget};
 use bindery_wire::oid::control;
@@ -137,6 +137,20 @@ fn a_sort_keeps_older_entries_that_follow_the_newest_one() {
     let cluster = loaded(single(), &(TOP.to_owned() + &["c", "d", "a", "b"].map(entry).concat()));
     let found = admin(&cluster.nodes[0]).with(&[sorted_by(&["cn"])], |client| client.search(&search(SUFFIX, "(cn=*)")));
     assert_eq!(in_order(&found.ok()), ["a", "b", "c", "d"].map(|cn| format!("cn={cn},{SUFFIX}")));
+}
+
+#[test]
+fn a_short_part_of_a_long_sorted_list_does_not_count_as_unindexed() {
+    let cluster = loaded(single(), &people(3000));
+    let (node, sort) = (&cluster.nodes[0], || sorted_by(&["description"]));
+    let unindexed_after = |controls: &[Asked], query: Search| {
+        admin(node).with(controls, |client| client.search(&query)).ok();
+        metric(node, "bindery_ldap_unindexed_searches_total")
+    };
+    let everyone = search(SUFFIX, "(objectClass=person)");
+    assert_eq!(unindexed_after(&[sort()], everyone.clone().page(5, &[])), 0.0);
+    assert_eq!(unindexed_after(&[sort(), window(0, 5, VlvTarget::GreaterOrEqual(b"a"))], everyone), 0.0);
+    assert_eq!(unindexed_after(&[sort()], search(SUFFIX, "(description=rare)").page(5, &[])), 1.0);
 }
 
 #[test]

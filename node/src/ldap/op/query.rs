@@ -167,6 +167,7 @@ impl Query {
             None => view.search(&request, &connection.identity, &mut check, &mut sink),
         };
         drop(selection);
+        self.cost.sorted = sorter.as_ref().map_or(0, |sorter| sorter.matches());
         self.sorter = sorter;
         self.count(sent);
         let summary = summary?;

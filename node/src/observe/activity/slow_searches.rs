@@ -49,7 +49,7 @@ impl SlowSearches {
         let filter = bindery_ctl::output::escaped(&filter);
         if self.count(&filter, cost, took, Instant::now()) {
             let ms = took.as_millis() as u64;
-            let SearchCost { entries, candidates } = cost;
+            let SearchCost { entries, candidates, .. } = cost;
             if cost.is_unindexed() {
                 tracing::warn!(%filter, candidates, entries, ms, "unindexed search; see \"bindery explain\"");
             } else {
@@ -129,7 +129,7 @@ pub(super) fn cut(mut text: String, bytes: usize) -> String {
 mod tests {
     use super::*;
 
-    const COSTLY: SearchCost = SearchCost { entries: 1, candidates: 5_000 };
+    const COSTLY: SearchCost = SearchCost { entries: 1, candidates: 5_000, sorted: 0 };
 
     #[test]
     fn searches_are_grouped_by_shape() {
@@ -137,7 +137,11 @@ mod tests {
         for value in ["a", "b"] {
             let filter = Filter::parse(&format!("(&(sn={value})(description=*{value}*))")).unwrap();
             slow_searches.record(&filter, COSTLY, Duration::from_millis(5));
-            slow_searches.record(&filter, SearchCost { entries: 1, candidates: 1 }, Duration::from_millis(5));
+            slow_searches.record(
+                &filter,
+                SearchCost { entries: 1, candidates: 1, sorted: 0 },
+                Duration::from_millis(5),
+            );
         }
         let shapes = slow_searches.shapes();
         assert_eq!(shapes.len(), 1);
@@ -151,7 +155,7 @@ mod tests {
         slow_searches.count("(a=?)", COSTLY, SLOW_THRESHOLD, start);
         slow_searches.count(
             "(a=?)",
-            SearchCost { entries: 1, candidates: 1 },
+            SearchCost { entries: 1, candidates: 1, sorted: 0 },
             SLOW_THRESHOLD,
             start + UNINDEXED_TTL / 2,
         );

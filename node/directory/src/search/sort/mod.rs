@@ -67,6 +67,8 @@ pub struct Sorter {
     /// The ids in all stretches so far, and the keys that scans have found.
     followed: u64,
     found: u64,
+    /// The entries that have matched the filter in any scan.
+    matches: u64,
     /// References are sent by the first scan of the first page.
     sends_references: bool,
     list: Option<List>,
@@ -173,6 +175,7 @@ impl Sorter {
             stretch: None,
             followed: 0,
             found: 0,
+            matches: 0,
             sends_references: true,
             list: None,
         })
@@ -186,6 +189,11 @@ impl Sorter {
     /// Returns the memory that `reserve` has granted.
     pub fn reserved_bytes(&self) -> usize {
         self.keys.bytes_max - FREE_BYTES
+    }
+
+    /// Returns how many of the candidates so far have matched, whether or not they are sent.
+    pub fn matches(&self) -> u64 {
+        self.matches
     }
 
     /// Returns how far the search has got.
@@ -353,12 +361,13 @@ impl Sorter {
         check: &mut dyn FnMut() -> Check,
         sink: &mut dyn FnMut(SearchItem<'_>) -> Flow,
     ) -> Result<SearchSummary, OpError> {
-        let Sorter { order, after, keys, stage, sends_references, list, found, .. } = self;
+        let Sorter { order, after, keys, stage, sends_references, list, found, matches, .. } = self;
         let Stage::Scan { within, up_to, resume_after } = stage else { unreachable!("the caller has matched it") };
         // One key beyond the size limit shows that the limit is exceeded.
         let wanted = request.size_limit.filter(|_| list.is_none()).map_or(usize::MAX, |limit| limit as usize + 1);
         let mut counted = list.as_mut().filter(|list| list.position.is_none());
         let mut collect = |key: &[u8]| {
+            *matches += 1;
             if let Some(list) = &mut counted {
                 list.count += 1;
                 list.smaller += u64::from(key < &list.target[..]);
