@@ -151,8 +151,8 @@ fn sasl_names<'a>(authentication: &Authentication<'a>) -> Option<(&'a [u8], &'a 
             }
             _ => None,
         },
-        Mechanism::External => match message.to_ascii_lowercase()[..] {
-            [b'd', b'n', b':', ..] | [b'u', b':', ..] => Some((b"", message)),
+        Mechanism::External => match message {
+            [b'd' | b'D', b'n' | b'N', b':', ..] | [b'u' | b'U', b':', ..] => Some((b"", message)),
             _ => None,
         },
         Mechanism::Anonymous => None,
