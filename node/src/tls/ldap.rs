@@ -14,6 +14,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::channel::{self, Channel};
 use super::crl::WithRevocations;
+use super::explain;
 use super::reload::Reloading;
 use super::validity::Validity;
 use crate::config::tls::LdapTlsFiles;
@@ -50,7 +51,7 @@ impl LdapTls {
     /// Performs the server's side of the handshake with the current certificate.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Channel)> {
         let state = self.0.current();
-        let stream = TlsAcceptor::from(state.server.clone()).accept(stream).await?;
+        let stream = TlsAcceptor::from(state.server.clone()).accept(stream).await.map_err(explain::of_client)?;
         let channel = Channel::new(stream.get_ref().1, state.certificate_hash.clone());
         Ok((stream, channel))
     }

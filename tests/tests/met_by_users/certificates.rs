@@ -26,6 +26,41 @@ fn issue(node: &Node, name: &str, options: &str) -> String {
 
 const LEAF: &str = "-addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1";
 
+/// Starts the node with these lines in `[ldap.tls]`.
+fn start_with_ldaps(node: &mut Node, lines: &str) {
+    let listen = format!("listen = [\"ldaps://{}\", ", node.ldaps);
+    edit_config(node, |config| format!("{config}[ldap.tls]\n{lines}\n").replace("listen = [", &listen));
+    node.start();
+}
+
+#[test]
+fn the_log_explains_the_usual_mistakes_of_tls_clients() {
+    let mut cluster = ProcessCluster::prepare(single());
+    let node = &mut cluster.nodes[0];
+    for (ca, leaf) in [("root", "host"), ("other", "guest")] {
+        issue(node, ca, "-sha512");
+        issue(node, leaf, &format!("{LEAF} -CA {ca}.crt -CAkey {ca}.key"));
+    }
+    let [cert, key, ca] = ["host.crt", "host.key", "root.crt"].map(|name| node.directory.join(name));
+    start_with_ldaps(node, &format!("cert = {cert:?}\nkey = {key:?}\nclient_ca = {ca:?}"));
+    let is_logged = |line: &str| wait_until(line, || node.output().contains(line));
+    is_logged("this node is the leader");
+    for (port, options, line) in [
+        (node.ldaps, "-CAfile other.crt -verify_return_error", "the client rejects this node's certificate"),
+        (node.ldaps, "", "the client sent no certificate, but ldap.tls.client_ca requires one"),
+        (node.ldaps, "-cert guest.crt -key guest.key", "is from a CA that ldap.tls.client_ca lacks"),
+        (node.ldaps, "-cert root.crt -key root.key", "the client's certificate is that of a CA"),
+        (node.ldap, "", "may use ldaps:// on an ldap:// port"),
+    ] {
+        let arguments = format!("s_client -tls1_2 -connect {port} {options}");
+        let output = Command::new("openssl").args(arguments.split_whitespace()).current_dir(&node.directory).output();
+        assert!(!output.unwrap().status.success(), "{arguments}");
+        is_logged(line);
+    }
+    assert!(Client::admin(node.ldaps).is_err());
+    is_logged("may use ldap:// on an ldaps:// port");
+}
+
 #[test]
 fn u26_a_glued_chain_in_the_wrong_order_is_sent_whole_with_p521_keys() {
     let mut cluster = ProcessCluster::prepare(single());
@@ -35,11 +70,7 @@ fn u26_a_glued_chain_in_the_wrong_order_is_sent_whole_with_p521_keys() {
     let host = issue(node, "host", &format!("{LEAF} -CA middle.crt -CAkey middle.key"));
     let cert = file(node, "chain.crt", [root.trim(), middle.trim(), &host].concat());
     let key = file(node, "sec1.key", openssl(node, "ec -in host.key"));
-    edit_config(node, |config| {
-        format!("{config}[ldap.tls]\ncert = {cert:?}\nkey = {key:?}\n")
-            .replace("listen = [", &format!("listen = [\"ldaps://{}\", ", node.ldaps))
-    });
-    node.start();
+    start_with_ldaps(node, &format!("cert = {cert:?}\nkey = {key:?}"));
     cluster.wait_ready(Duration::from_secs(60));
     let node = &cluster.nodes[0];
     for version in ["-tls1_2", "-tls1_3"] {

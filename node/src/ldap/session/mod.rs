@@ -351,9 +351,12 @@ impl Session {
     }
 
     fn refuse_frame(&mut self, error: frame::FrameError) {
+        /// The first byte that a TLS client sends.
+        const TLS_HANDSHAKE: u8 = 0x16;
         let advice = match error {
             frame::FrameError::TooLarge { .. } if self.connection.is_anonymous() => "; bind first",
             frame::FrameError::TooLarge { .. } => "; send smaller values, or fewer in each request",
+            frame::FrameError::NotASequence(TLS_HANDSHAKE) => "; the client may use ldaps:// on an ldap:// port",
             _ => "",
         };
         self.connection.log_closing(format_args!("{error}{advice}"));
