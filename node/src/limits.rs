@@ -38,6 +38,10 @@ pub const SASL_BYTES: usize = 4 << 10;
 pub const PASS_THROUGH_BINDS: usize = 32;
 /// The time for one such bind. Clients often give up after ten seconds, so two servers get a try.
 pub const PASS_THROUGH_TIMEOUT: Duration = Duration::from_secs(4);
+/// How often a login goes back to a server that has failed. That may delay it by the timeout.
+pub const PASS_THROUGH_RETRY: Duration = Duration::from_mins(5);
+/// How long such a failure is reported. It spans several retries, so a lasting one has no gaps.
+pub const PASS_THROUGH_FAULT_TTL: Duration = Duration::from_mins(15);
 /// The maximum number of values in one add or modify. Each value has an overhead of about 30
 /// bytes, in every copy and on every node, and one message could hold eight million empty values.
 pub const VALUES_PER_REQUEST: usize = 400_000;

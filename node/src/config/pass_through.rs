@@ -1,5 +1,6 @@
 //! Validates `[ldap.pass_through]`.
 
+use std::fmt;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -22,6 +23,13 @@ pub struct RemoteServer {
     pub host: String,
     pub port: u16,
     pub protection: Protection,
+}
+
+impl fmt::Display for RemoteServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let RemoteServer { host, port, .. } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Instant;
 
 use bindery_model::dn::{Ava, Rdn};
 use bindery_wire::client::{ResponseMessage, write_request};
@@ -18,7 +19,8 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use crate::config::pass_through::{PassThroughConfig, Protection, RemoteServer};
 use crate::host::repeats::Repeats;
 use crate::limits;
-use crate::tls::Reloading;
+use crate::observe::activity::PassThroughServers;
+use crate::tls::{Reloading, explain};
 
 /// The results that blame the name or the password. Others mean that the server cannot tell.
 const REFUSALS: [ResultCode; 4] = [
@@ -32,17 +34,15 @@ pub struct PassThrough {
     config: PassThroughConfig,
     tls: Option<Arc<Reloading<TlsConnector>>>,
     places: Semaphore,
-    /// The server that has answered last, and is asked first.
-    preferred: parking_lot::Mutex<usize>,
 }
 
 impl PassThrough {
     pub fn new(config: PassThroughConfig, tls: Option<Arc<Reloading<TlsConnector>>>) -> PassThrough {
-        PassThrough { config, tls, places: Semaphore::new(limits::PASS_THROUGH_BINDS), preferred: 0.into() }
+        PassThrough { config, tls, places: Semaphore::new(limits::PASS_THROUGH_BINDS) }
     }
 
     /// Returns whether the password is right, or `None` if no server can tell.
-    pub(super) async fn verify(&self, name: &str, password: &[u8]) -> Option<bool> {
+    pub(super) async fn verify(&self, name: &str, password: &[u8], known: &PassThroughServers) -> Option<bool> {
         // Many servers take an empty password for an anonymous bind, which succeeds.
         if password.is_empty() {
             return Some(false);
@@ -55,25 +55,29 @@ impl PassThrough {
             }
             return None;
         };
-        let (name, first, servers) = (bind_name(&self.config.name, name), *self.preferred.lock(), &self.config.servers);
+        let name = bind_name(&self.config.name, name);
         let authentication = Authentication::Simple(password);
         let bind = Request::Bind(BindRequest { version: 3, name: name.as_bytes(), authentication });
-        for at in (first..servers.len()).chain(0..first) {
-            let why = match timeout(limits::PASS_THROUGH_TIMEOUT, self.ask(&servers[at], &bind)).await {
+        for server in known.order(&self.config.servers, Instant::now()) {
+            let why = match timeout(limits::PASS_THROUGH_TIMEOUT, self.ask(server, &bind)).await {
                 Ok(Ok(code)) if code == ResultCode::SUCCESS || REFUSALS.contains(&code) => {
-                    *self.preferred.lock() = at;
+                    known.has_answered(server);
                     return Some(code == ResultCode::SUCCESS);
                 }
-                Ok(Ok(code @ ResultCode::INVALID_DN_SYNTAX)) => format!("{code}; check ldap.pass_through.name"),
+                // These may concern only one account, so they do not count against the server.
+                Ok(Ok(code @ (ResultCode::INVALID_DN_SYNTAX | ResultCode::UNWILLING_TO_PERFORM))) => {
+                    static UNUSABLE: Repeats = Repeats::none();
+                    if let Some(times) = UNUSABLE.due() {
+                        let why = format!("{code}; check the account there, and ldap.pass_through.name");
+                        tracing::warn!(%server, times, "ldap.pass_through: a password could not be verified: {why}");
+                    }
+                    continue;
+                }
                 Ok(Ok(code)) => code.to_string(),
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "no answer".to_owned(),
             };
-            static FAILURES: Repeats = Repeats::none();
-            if let Some(times) = FAILURES.due() {
-                let RemoteServer { host, port, .. } = &servers[at];
-                tracing::warn!(host, port, times, "ldap.pass_through: a password could not be verified: {why}");
-            }
+            known.has_failed(server, why, Instant::now());
         }
         None
     }
@@ -91,7 +95,7 @@ impl PassThrough {
         }
         let tls = self.tls.as_ref().expect("the configuration demands a CA for this server").current();
         let name = ServerName::try_from(server.host.clone()).map_err(io::Error::other)?;
-        exchange(&mut tls.connect(name, stream).await?, 2, bind).await
+        exchange(&mut tls.connect(name, stream).await.map_err(explain::of_server)?, 2, bind).await
     }
 }
 
@@ -130,7 +134,30 @@ fn bind_name(template: &str, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    /// Starts a server that answers one bind with `code`.
+    async fn answering(code: u8) -> RemoteServer {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_buf(&mut Vec::with_capacity(1024)).await.unwrap();
+            stream.write_all(&[0x30, 12, 2, 1, 1, 0x61, 7, 10, 1, code, 4, 0, 4, 0]).await.unwrap();
+        });
+        RemoteServer { host: "127.0.0.1".to_owned(), port, protection: Protection::Loopback }
+    }
+
+    #[tokio::test]
+    async fn a_busy_server_is_blamed_but_not_one_that_refuses_the_account() {
+        let servers = vec![answering(34).await, answering(53).await, answering(51).await, answering(0).await];
+        let (busy, known) = (format!("{}: {}", servers[2], ResultCode::BUSY), PassThroughServers::default());
+        let remote = PassThrough::new(PassThroughConfig { servers, name: "%s".to_owned(), ca: None }, None);
+        assert_eq!(remote.verify("ada", b"secret", &known).await, Some(true));
+        assert_eq!(known.faults(Instant::now()), [busy]);
+    }
 
     #[test]
     fn a_stored_name_cannot_leave_its_place_in_the_template() {

@@ -32,6 +32,13 @@ fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password()
     set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 3\n");
     // The node trusts the server as soon as its CA is in the file.
     assert_eq!(bind(node, "far", "secret"), 52);
+    let server = remote.nodes[0].ldaps;
+    let health = || String::from_utf8(node.admin(&["healthcheck"]).stdout).unwrap();
+    let is_reported = |cause: &str| {
+        let line = |line: &str| line.contains(&server.to_string()) && line.contains(cause);
+        health().lines().any(line) && node.output().lines().filter(|own| line(own)).count() == 1
+    };
+    wait_until("the CA is blamed", || is_reported("a CA that ldap.pass_through.ca lacks"));
     std::fs::copy(remote.certificates().join("ca.crt"), &ca).unwrap();
     wait_until("the new CA is in use", || bind(node, "far", "secret") == 0);
     let tries = [("far", "wrong"), ("far", "{SASL}u0@EXAMPLE.COM"), ("lost", "secret"), ("far", "secret")];
@@ -54,9 +61,11 @@ fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password()
     assert_eq!([(); 14].map(|()| bind(node, "both", "guess")), [52; 14]);
     assert!(began.elapsed() >= Duration::from_millis(375));
     assert_eq!(bind(node, "both", "secret"), 0);
+    wait_until("the outage is reported, and logged once", || is_reported("Connection refused"));
     remote.nodes[0].start();
     remote.wait_ready(PATIENCE);
     assert_eq!(bind(node, "far", "secret"), 0);
+    assert!(!health().contains("pass-through"));
 }
 
 #[test]

@@ -116,6 +116,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status.ready = read_obstacles(&parts.cluster, &parts.directory, &parts.reads).is_empty();
     status.connections = Some(parts.activity.open_connections());
     status.connections_limit = Some(parts.connections_max);
+    status.pass_through_faults = parts.activity.pass_through.faults(std::time::Instant::now());
     let space = disk::space(&parts.config.data);
     status.disk_free_bytes = space.map(|space| space.free_bytes);
     status.disk_size_bytes = space.map(|space| space.size_bytes);

@@ -135,8 +135,8 @@ async fn decide_elsewhere(server: &Server, stored: &[Vec<u8>], proof: Proof<'_>)
         stored.iter().filter_map(|value| password::remote_name(value).zip(server.pass_through.as_ref()))
     {
         if is_right != Some(true) {
-            is_right = remote.verify(name, clear).await;
-            server.activity.passed_through(is_right.is_some());
+            is_right = remote.verify(name, clear, &server.activity.pass_through).await;
+            server.activity.pass_through.count(is_right.is_some());
         }
     }
     is_right

@@ -2,10 +2,12 @@
 //!
 //! `operations` counts all requests. `slow_searches` tracks the searches that are slow or that
 //! `cost` classifies as unindexed. `access_log` logs individual requests if it is enabled.
+//! `pass_through` follows the servers that verify passwords for this node.
 
 mod access_log;
 mod cost;
 pub mod operations;
+mod pass_through;
 mod slow_searches;
 
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use operations::Operations;
 
 pub use access_log::{Line, describe, describe_refused, describe_search};
 pub use cost::SearchCost;
+pub use pass_through::PassThroughServers;
 pub use slow_searches::{Shape, SlowSearches};
 
 /// The LDAP activity of one node. Recording it must not delay requests.
@@ -27,12 +30,11 @@ pub struct Activity {
     pub operations: Operations,
     /// Searches that were slow, or examined far more entries than they returned.
     pub slow_searches: SlowSearches,
+    pub pass_through: PassThroughServers,
     access_log: AtomicBool,
     change_log: AtomicBool,
     connections: AtomicU64,
     open: AtomicU64,
-    pass_through_answered: AtomicU64,
-    pass_through_unanswered: AtomicU64,
 }
 
 const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -86,17 +88,6 @@ impl Activity {
         self.open.fetch_add(1, Ordering::Relaxed);
         let number = self.connections.fetch_add(1, Ordering::Relaxed) + 1;
         OpenConnection { activity: self.clone(), number }
-    }
-
-    /// Counts a password that another server was to verify.
-    pub fn passed_through(&self, is_answered: bool) {
-        let count = if is_answered { &self.pass_through_answered } else { &self.pass_through_unanswered };
-        count.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Returns how many such passwords got a usable answer, and how many did not.
-    pub fn pass_through_totals(&self) -> (u64, u64) {
-        (self.pass_through_answered.load(Ordering::Relaxed), self.pass_through_unanswered.load(Ordering::Relaxed))
     }
 
     /// Returns the number of open connections.

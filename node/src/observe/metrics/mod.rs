@@ -97,7 +97,7 @@ impl Sources {
         let help = "Maximum number of concurrent LDAP connections. Further clients have to wait.";
         text.gauge("bindery_ldap_connections_limit", help, self.connections_max);
         text.counter("bindery_ldap_connections_total", "LDAP connections since startup.", activity.connections());
-        let (answered, unanswered) = activity.pass_through_totals();
+        let (answered, unanswered) = activity.pass_through.totals();
         let help = "Passwords that a server of ldap.pass_through has accepted or refused.";
         text.counter("bindery_pass_through_answered_total", help, answered);
         let help = "Passwords for which no server of ldap.pass_through gave a usable answer.";

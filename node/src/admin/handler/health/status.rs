@@ -54,6 +54,7 @@ pub fn of_status(status: &StatusReply, local: bool, now_s: u64) -> Vec<HealthFin
         findings.extend(node.certificates.iter().map(|certificate| expiry(node, certificate, now_s)));
         findings.extend(node.certificates.iter().filter_map(|certificate| files(node, certificate)));
         findings.extend(unindexed(node));
+        findings.extend(node.pass_through_faults.iter().map(|fault| pass_through(node, fault)));
     }
     findings
 }
@@ -348,6 +349,12 @@ fn files(
     let what = format!("the changed files of {purpose} cannot be used: {unusable_files}");
     let remedy = "correct them before the node restarts, because it then has no others";
     (!unusable_files.is_empty()).then(|| finding("certificates", &node.name, HealthLevel::Warning, what, remedy))
+}
+
+fn pass_through(node: &NodeStatus, fault: &str) -> HealthFinding {
+    let what = format!("a server of ldap.pass_through could not verify a password: {fault}");
+    let remedy = "check that server and the network; {SASL} logins fail while none of them answers";
+    finding("pass-through", &node.name, HealthLevel::Warning, what, remedy)
 }
 
 fn unindexed(node: &NodeStatus) -> Option<HealthFinding> {
