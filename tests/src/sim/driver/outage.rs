@@ -97,7 +97,11 @@ impl Driver {
         let n = self.one_of(survivors);
         match self.rng.below(3) {
             0 => self.end(n, 100 * MS, true),
-            1 => self.roll_back(n, 100 * MS),
+            1 => {
+                // The copy may know only members that are down, and then it needs the full list.
+                self.nodes[n].lists_all.store(true, Ordering::Relaxed);
+                self.roll_back(n, 100 * MS);
+            }
             _ => {
                 self.nodes[n].replica.store(false, Ordering::Relaxed);
                 self.wipe(n);
