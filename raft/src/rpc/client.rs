@@ -48,6 +48,9 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const MIN_VOTE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Pause between attempts to reach a peer that is down.
 const BACKOFF: Duration = Duration::from_millis(100);
+/// The pause between attempts to send a snapshot doubles up to this. Each attempt stops apply, and
+/// makes the machine write out changes that it would otherwise batch.
+const SNAPSHOT_BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// Creates connections to members.
 #[derive(Clone)]
@@ -265,7 +268,8 @@ impl NetTransferLeader<TC> for Connection {
 
 impl NetBackoff<TC> for Connection {
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(BACKOFF)))
+        let most = if self.purpose == Purpose::Snapshot { SNAPSHOT_BACKOFF_MAX } else { BACKOFF };
+        Some(Backoff::new(std::iter::successors(Some(BACKOFF), move |pause| Some(most.min(*pause * 2)))))
     }
 }
 

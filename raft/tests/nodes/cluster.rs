@@ -129,6 +129,21 @@ async fn a_diverged_leader_sends_no_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_down_costs_its_leader_few_snapshots() {
+    let mut nodes = Nodes::formed(3, purge_early).await;
+    let victim = if nodes.leader().await == 1 { 2 } else { 1 };
+    nodes.nodes[victim].stop().await;
+    write_until_purged(&nodes).await;
+    let taken = |nodes: &Nodes| nodes.nodes.iter().map(|node| node.machine.snapshots()).sum::<u64>();
+    nodes.until("the leader tries a snapshot", |nodes| taken(nodes) > 0).await;
+    let before = taken(&nodes);
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(taken(&nodes) - before < 12, "{} in three seconds", taken(&nodes) - before);
+    nodes.nodes[victim].start().await;
+    nodes.until("it has a snapshot", |nodes| nodes.nodes[victim].machine.installs() > 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_node_rejoins_under_a_new_id_through_a_snapshot() {
     let mut nodes = Nodes::formed(3, purge_early).await;
     write_until_purged(&nodes).await;

@@ -22,6 +22,7 @@ struct State {
     /// Older and newer checkpoint.
     checkpoints: [Content; 2],
     installs: u64,
+    snapshots: u64,
     batches: u64,
     incomplete: bool,
 }
@@ -50,8 +51,8 @@ impl MemoryMachine {
     pub fn crash(&self) -> Self {
         let state = self.state.lock();
         let newest = state.checkpoints[1].clone();
-        let State { installs, batches, incomplete, .. } = *state;
-        let state = State { newest, checkpoints: state.checkpoints.clone(), installs, batches, incomplete };
+        let State { installs, snapshots, batches, incomplete, .. } = *state;
+        let state = State { newest, checkpoints: state.checkpoints.clone(), installs, snapshots, batches, incomplete };
         MemoryMachine { state: Arc::new(Mutex::new(state)), every: self.every, sparse: self.sparse }
     }
 
@@ -65,6 +66,10 @@ impl MemoryMachine {
 
     pub fn installs(&self) -> u64 {
         self.state.lock().installs
+    }
+
+    pub fn snapshots(&self) -> u64 {
+        self.state.lock().snapshots
     }
 
     pub fn batches(&self) -> u64 {
@@ -134,6 +139,7 @@ impl Machine for MemoryMachine {
     }
 
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
+        self.state.lock().snapshots += 1;
         let content = self.content();
         let mut chunks: Vec<Bytes> =
             content.values.iter().map(|(k, v)| Bytes::from([k.as_bytes(), b"=", v].concat())).collect();
