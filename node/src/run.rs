@@ -52,9 +52,9 @@ pub enum RunError {
     /// An interrupted restore has left the data directory incomplete.
     #[error(transparent)]
     RestoreCutOff(#[from] data_dir::RestoreCutOff),
-    /// The store is from another cluster.
+    /// The store is from another cluster, or may be.
     #[error(transparent)]
-    ForeignStore(#[from] label::ForeignStore),
+    Label(#[from] label::LabelError),
     /// An interrupted recovery cannot be completed.
     #[error("{data}: cannot complete the recovery: {source}", data = data.display())]
     Recovery {
@@ -138,7 +138,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     drop(open_listeners(&config).await?);
 
     let fetcher = Arc::new(Fetcher::new(config.name.clone(), config.peers.clone(), network.clone()));
-    if let Some(id) = bindery_raft::stored_cluster_id(&raft) {
+    if let Some(id) = bindery_raft::stored_cluster_id(&raft)? {
         fetcher.require_cluster(id);
     }
     let (directory, machine) = tokio::select! {

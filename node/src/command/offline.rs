@@ -11,7 +11,7 @@ use bindery_raft::{Loss, MachineError, StartError, SystemRandomness, apply_whole
 use bindery_store::BLOCK_BYTES;
 
 use crate::config::Config;
-use crate::replica::label::{self, ForeignStore};
+use crate::replica::label::{self, LabelError};
 use crate::replica::machine::{DirectoryMachine, Fetch, Sources};
 use crate::replica::options::raft_options;
 
@@ -26,7 +26,7 @@ pub enum ReplayError {
     #[error(transparent)]
     Log(#[from] StartError),
     #[error(transparent)]
-    Foreign(#[from] ForeignStore),
+    Label(#[from] LabelError),
     #[error("cannot start: {0}")]
     Runtime(#[from] io::Error),
 }

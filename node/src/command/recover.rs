@@ -105,7 +105,7 @@ fn recover(config: &Config, accepts_loss: bool) -> Result<u64, AnyError> {
     }
     let _lock = lock::data_directory(data)?;
     let unfinished = |error| format!("{}: {error}; run the command again to complete the recovery", data.display());
-    if !data.join(RECOVERED).exists() {
+    if !exists(&data.join(RECOVERED))? {
         check(data)?;
         let making = data.join(RECOVERING);
         if let Err(why) = build(config, &making, accepts_loss) {
@@ -122,13 +122,17 @@ fn recover(config: &Config, accepts_loss: bool) -> Result<u64, AnyError> {
     Ok(open(&store, config)?.view().applied_index())
 }
 
+fn exists(path: &Path) -> Result<bool, String> {
+    path.try_exists().map_err(|error| format!("{}: {error}", path.display()))
+}
+
 /// Refuses a data directory in which the new data could not replace the old.
 fn check(data: &Path) -> Result<(), AnyError> {
     if restore_was_interrupted(data).map_err(|error| format!("{}: {error}", data.display()))? {
         return Err(RestoreCutOff(data.to_owned()).into());
     }
     let before = data.join(BEFORE_RECOVERY);
-    if before.exists() {
+    if exists(&before)? {
         return Err(format!(
             "{} is left over from an earlier recovery, which is complete; for another one, move it elsewhere first",
             before.display()

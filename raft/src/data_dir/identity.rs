@@ -13,7 +13,7 @@ use super::plan::Plan;
 use crate::clock::{Randomness, random_16};
 use crate::codec::{CodecError, sixteen};
 use crate::error::StartError;
-use crate::files::LogFiles;
+use crate::files::{LogFiles, is_unreadable};
 
 const FILE: &str = "identity";
 /// Far larger than any valid identity file, even one with a full plan.
@@ -64,9 +64,12 @@ fn read(files: &dyn LogFiles, path: &Path) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// Returns the stored membership, without creating an identity.
-pub(super) fn peek(files: &dyn LogFiles, directory: &Path) -> Option<Membership> {
-    decode(&read(files, &directory.join(FILE)).ok()??).ok()?.member
+/// Returns the stored membership, without creating an identity. A damaged file has none.
+pub(super) fn peek(files: &dyn LogFiles, directory: &Path) -> io::Result<Option<Membership>> {
+    match read(files, &directory.join(FILE)) {
+        Err(error) if is_unreadable(&error) => Ok(None),
+        read => Ok(read?.and_then(|bytes| decode(&bytes).ok()?.member)),
+    }
 }
 
 /// Returns whether the data directory contains any log files.

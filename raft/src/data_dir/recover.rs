@@ -35,9 +35,14 @@ pub async fn log_origin(options: &Options, randomness: &dyn Randomness) -> Resul
 }
 
 /// Returns the cluster id in hex, if the data directory belongs to a member. Changes nothing, and
-/// leaves it to [`crate::Cluster::start`] to report an unreadable identity.
-pub fn stored_cluster_id(options: &Options) -> Option<String> {
-    identity::peek(&*options.files, &options.data_dir).map(|member| hex(&member.cluster_id))
+/// leaves it to [`crate::Cluster::start`] to report a damaged identity.
+///
+/// # Errors
+/// Fails if the identity cannot be read for another reason than a bad sector.
+pub fn stored_cluster_id(options: &Options) -> Result<Option<String>, StartError> {
+    let member = identity::peek(&*options.files, &options.data_dir);
+    let member = member.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
+    Ok(member.map(|member| hex(&member.cluster_id)))
 }
 
 fn open_member(options: &Options, randomness: &dyn Randomness) -> Result<(IdentityStore, Membership), StartError> {

@@ -104,7 +104,7 @@ impl SledLog {
         let mut doomed: Vec<u64> = starts.drain(..doomed).collect();
         for (n, &start) in starts.iter().enumerate() {
             let path = segment_path(&self.path, start);
-            if !path.join("db").exists() {
+            if !path.join("db").try_exists().map_err(|error| LogError::io(&path, error))? {
                 return Err(LogError::damaged(path, "a listed segment is missing"));
             }
             if start > first_wanted && n == 0 {
