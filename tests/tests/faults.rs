@@ -10,7 +10,7 @@ use bindery_tests::count::scaled;
 use bindery_tests::counters::{Sight, check_counter};
 use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, ProcessCluster, SUFFIX, signal};
-use bindery_tests::trace;
+use bindery_tests::{support, trace};
 use bindery_wire::extended::PasswordModifyRequest;
 use bindery_wire::oid::extended::{PASSWORD_MODIFY, START_TLS};
 use bindery_wire::request::ChangeOperation;
@@ -212,6 +212,36 @@ fn when_all_disks_are_almost_full_only_deletions_are_accepted() {
         assert!(node.stop().success(), "{}", node.output());
     }
     drop(cluster);
+}
+
+#[test]
+fn the_reserve_holds_on_a_disk_that_has_only_the_store_or_the_log() {
+    for part in ["store", "raft"] {
+        let extra = "[raft]\nretain_log = \"1MiB\"\n".to_owned();
+        let mut cluster = ProcessCluster::prepare(ClusterOptions { extra, ..support::single() });
+        let folder = cluster.nodes[0].data().join(part);
+        let _disk = match SmallDisk::mount(folder.clone(), 64) {
+            Ok(disk) => disk,
+            Err(why) => return println!("skipped: the_reserve_holds_on_a_disk_that_has_only_the_store: {why}"),
+        };
+        cluster.nodes[0].start();
+        cluster.wait_ready(RECOVERY_TIMEOUT);
+        let node = &cluster.nodes[0];
+        let mut client = Client::admin(node.ldap).expect("a ready node");
+        client.add_suffix().expect("a connection").ok();
+
+        let space = rustix::fs::statvfs(&folder).expect("a mounted disk");
+        let filler = vec![1; (space.f_bavail * space.f_frsize) as usize - (3 << 20)];
+        std::fs::write(folder.join("filler"), filler).expect("space");
+        support::eventually(node, |node| support::answers(node, "/ready?write", 503, "almost full"));
+        assert_eq!(client.add_person(SUFFIX, "late").expect("a connection").code, 53);
+        assert!(support::metric(node, "bindery_disk_free_bytes") < f64::from(4 << 20));
+
+        std::fs::remove_file(folder.join("filler")).expect("it was written");
+        support::eventually(node, |node| support::answers(node, "/ready?write", 200, ""));
+        client.add_person(SUFFIX, "late").expect("a connection").ok();
+        drop(cluster);
+    }
 }
 
 #[test]

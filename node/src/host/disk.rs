@@ -38,13 +38,13 @@ const RESERVE_LOG_FILES: u64 = 2;
 
 /// Returns how much space old versions may take before the store asks for a checkpoint. Deletions
 /// on a full disk need that much, so it is a small part of the reserve.
-pub fn deferred_bytes(folder: &Path) -> u64 {
-    (space(folder).map_or(0, |space| space.size_bytes) / RESERVE_SHARE / 4).clamp(64 << 20, RESERVE_BYTES_MAX / 4)
+pub fn deferred_bytes(space: Option<DiskSpace>) -> u64 {
+    (space.map_or(0, |space| space.size_bytes) / RESERVE_SHARE / 4).clamp(64 << 20, RESERVE_BYTES_MAX / 4)
 }
 
 /// Returns whether free space is below the reserve. `log_file_bytes` is the size of one log file.
-pub fn is_low_on_space(folder: &Path, log_file_bytes: u64) -> bool {
-    space(folder).is_some_and(|space| space.free_bytes < reserve_bytes(space.size_bytes, log_file_bytes))
+pub fn is_low_on_space(space: DiskSpace, log_file_bytes: u64) -> bool {
+    space.free_bytes < reserve_bytes(space.size_bytes, log_file_bytes)
 }
 
 /// The store file grows in steps. The last accepted write may take one, and the reserve for
@@ -84,6 +84,6 @@ mod tests {
         assert_eq!(taken_bytes(&folder.path().join("none")), 0);
         let space = space(folder.path()).unwrap();
         assert!(space.free_bytes <= space.size_bytes && space.size_bytes > 0);
-        assert!(is_low_on_space(folder.path(), space.size_bytes));
+        assert!(is_low_on_space(space, space.size_bytes));
     }
 }

@@ -5,7 +5,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::host::disk::sync_folder;
+use crate::host::disk::{self, DiskSpace, sync_folder};
 
 /// The subdirectories that hold a node's state.
 pub const PARTS: [&str; 2] = ["raft", "store"];
@@ -28,6 +28,28 @@ pub fn create_parts(data: &Path) -> io::Result<()> {
 /// Returns the path of the store's file.
 pub fn store_file(data: &Path) -> PathBuf {
     data.join("store/store")
+}
+
+/// Returns the folder in which a node builds the successor of a store that it cannot open. It lies
+/// within `store`, because a file cannot be renamed to another disk.
+pub fn replacement_folder(data: &Path) -> PathBuf {
+    data.join("store/replacement")
+}
+
+/// Measures the disks of the [`PARTS`], each of which may have its own.
+pub fn disks(data: &Path) -> impl Iterator<Item = DiskSpace> {
+    PARTS.into_iter().filter_map(|part| disk_of(data, part))
+}
+
+/// Measures the disk that holds `part`, or that will hold it once it has been created.
+pub fn disk_of(data: &Path, part: &str) -> Option<DiskSpace> {
+    disk::space(&data.join(part)).or_else(|| disk::space(data))
+}
+
+/// Returns the disk with the smallest share of free space, which is what the warnings are about.
+pub fn fullest_disk(data: &Path) -> Option<DiskSpace> {
+    let free_share = |disk: &DiskSpace| disk.free_bytes as f64 / disk.size_bytes.max(1) as f64;
+    disks(data).min_by(|a, b| free_share(a).total_cmp(&free_share(b)))
 }
 
 /// Fails unless `data` has a store. Opening a missing one would create it.

@@ -7,7 +7,7 @@ use bindery_directory::DirectoryOptions;
 use bindery_raft::{FatalHandler, LowSpaceCheck, Options};
 use bindery_store::StoreOptions;
 
-use super::fetch;
+use super::{data_dir, fetch};
 use crate::config::Config;
 use crate::host::disk;
 
@@ -17,7 +17,7 @@ pub fn directory_options(config: &Config) -> DirectoryOptions {
             arena_bytes: config.budget.arena_bytes as usize,
             allocator: config.allocator,
             trickle: config.trickle,
-            deferred_bytes: disk::deferred_bytes(&config.data),
+            deferred_bytes: disk::deferred_bytes(data_dir::disk_of(&config.data, "store")),
         },
         install_arena_bytes: config.budget.install_arena_bytes() as usize,
         index_changes_bytes: config.budget.index_changes_bytes() as usize,
@@ -29,6 +29,7 @@ pub fn raft_options(config: &Config) -> Options {
     // The log is purged in whole segments, so a segment must not exceed the retained size.
     let segment_bytes = config.raft.retain_log_bytes.min(defaults.segment_bytes);
     let data = config.data.clone();
+    let is_low_on_space = move || data_dir::disks(&data).any(|space| disk::is_low_on_space(space, segment_bytes));
     Options {
         name: config.name.clone(),
         data_dir: config.data.join("raft"),
@@ -41,7 +42,7 @@ pub fn raft_options(config: &Config) -> Options {
         leader_lease: config.raft.leader_lease,
         retain_log_bytes: config.raft.retain_log_bytes,
         segment_bytes,
-        short_of_room: LowSpaceCheck(Arc::new(move || disk::is_low_on_space(&data, segment_bytes))),
+        short_of_room: LowSpaceCheck(Arc::new(is_low_on_space)),
         checkpoint_interval: Duration::from_secs(config.raft.checkpoint_s),
         tail_cache_bytes: config.budget.log_tail_bytes() as usize,
         fatal: unless_stopping(defaults.fatal.clone()),

@@ -11,6 +11,7 @@ use bindery_raft::{Cluster, Options, SystemRandomness};
 use bindery_store::OsFiles;
 use tokio::sync::watch;
 
+use super::data_dir;
 use super::fetch::Fetcher;
 use super::machine::{DirectoryMachine, Fetch, Sources};
 use crate::config::Config;
@@ -100,7 +101,7 @@ pub async fn replace_store(
     fetcher: Arc<Fetcher>,
 ) -> Result<(), AnyError> {
     let purged = bindery_raft::log_origin(raft, &SystemRandomness).await?;
-    let (work, folder) = (config.load_folder(), config.data.join("store"));
+    let (work, folder) = (data_dir::replacement_folder(&config.data), config.data.join("store"));
     let replace = move || {
         let fetched = Directory::open(Arc::new(OsFiles), &work, options)?;
         fetcher.fetch(&fetched, purged, Sources::Any(&[]))?;

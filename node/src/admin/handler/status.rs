@@ -16,8 +16,8 @@ use tonic::Request;
 use super::health;
 use crate::admin::convert;
 use crate::admin::shared::Shared;
+use crate::host::process;
 use crate::host::time::now_s;
-use crate::host::{disk, process};
 use crate::observe::activity;
 use crate::observe::activity::operations::OperationTotals;
 use crate::observe::readiness::{DISK_HANGS, LOW_ON_SPACE, read_obstacles};
@@ -117,7 +117,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status.connections = Some(parts.activity.open_connections());
     status.connections_limit = Some(parts.connections_max);
     status.pass_through_faults = parts.activity.pass_through.faults(std::time::Instant::now());
-    let space = disk::space(&parts.config.data);
+    let space = data_dir::fullest_disk(&parts.config.data);
     status.disk_free_bytes = space.map(|space| space.free_bytes);
     status.disk_size_bytes = space.map(|space| space.size_bytes);
     status.activity = with_activity.then(|| activity_of(&parts.activity));

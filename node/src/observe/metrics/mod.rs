@@ -16,9 +16,9 @@ use super::activity::Activity;
 use super::activity::operations::{self, Totals};
 use super::readiness::write_obstacles;
 use crate::host::{disk, process};
-use crate::replica::last_backup;
 use crate::replica::machine::Checkpoints;
 use crate::replica::read::Reads;
+use crate::replica::{data_dir, last_backup};
 use crate::tls::Certificates;
 use exposition::{Exposition, Kind};
 
@@ -204,7 +204,7 @@ impl Sources {
             "Size of the replicated log on disk.",
             disk::taken_bytes(&self.data.join("raft")),
         );
-        if let Some(space) = disk::space(&self.data) {
+        if let Some(space) = data_dir::fullest_disk(&self.data) {
             text.gauge("bindery_disk_free_bytes", "Free space for the data directory.", space.free_bytes);
             text.gauge("bindery_disk_size_bytes", "Size of the file system of the data directory.", space.size_bytes);
         }
