@@ -190,6 +190,16 @@ impl DirectoryError {
         matches!(self, DirectoryError::Store(StoreError::Corrupt { .. }))
     }
 
+    /// Returns whether the disk or the user's quota lacks space.
+    pub fn is_disk_full(&self) -> bool {
+        match self {
+            DirectoryError::Store(StoreError::Io { source, .. }) | DirectoryError::File { source, .. } => {
+                bindery_store::is_disk_full(source)
+            }
+            other => matches!(other, DirectoryError::Store(StoreError::Full)),
+        }
+    }
+
     /// Creates a [`DirectoryError::Inconsistent`].
     pub fn inconsistent(what: impl Into<String>) -> DirectoryError {
         DirectoryError::Inconsistent(what.into())

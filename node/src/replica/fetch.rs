@@ -4,6 +4,7 @@
 //! from the other replicas, or when its store has a corrupt page.
 
 use std::collections::HashSet;
+use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -21,6 +22,11 @@ use crate::tls::NodeNetwork;
 
 /// The delay after a round in which no node provided a snapshot.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// If a copy did not fit on the disk, the node pauses this many times as long as the attempt took.
+/// Each attempt loads a healthy node, and takes the space that this node's log needs.
+const NO_SPACE_PAUSE_FACTOR: u32 = 20;
+/// The upper limit is how long an operator may wait after freeing space.
+const NO_SPACE_PAUSES: RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_mins(10);
 /// A peer that sends nothing for this long is considered down.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The minimum interval between warnings that no node provides a snapshot.
@@ -41,6 +47,8 @@ pub struct Fetcher {
     /// The cluster id, for fetches before Raft has started.
     cluster_id: OnceLock<String>,
     last_warning: Mutex<Option<Instant>>,
+    /// See [`NO_SPACE_PAUSE_FACTOR`].
+    paused_until: Mutex<Instant>,
     /// The nodes to fetch from before the next entry is applied.
     wanted: Mutex<Option<Vec<Peer>>>,
 }
@@ -59,13 +67,21 @@ impl Fetch for Fetcher {
         if self.stopped.load(Ordering::Acquire) {
             return Err(MachineError::new(STOPPED));
         }
+        if Instant::now() < *self.paused_until.lock() {
+            return Ok(false);
+        }
         let damage = directory.damage().map(tracing::field::display);
         let mut failures = Vec::new();
         for peer in self.candidates(from) {
+            let began = Instant::now();
             match self.runtime.block_on(self.fetch_from(directory, contains, &peer.address)) {
                 Ok(()) => {
                     tracing::info!(from = peer.name, repaired = damage, "the directory has been fetched");
                     return Ok(true);
+                }
+                Err(error) if error.downcast_ref().is_some_and(DirectoryError::is_disk_full) => {
+                    self.pause_for_space(began.elapsed());
+                    return Ok(false);
                 }
                 Err(error) => failures.push(format!("{}: {error}", peer.name)),
             }
@@ -103,6 +119,7 @@ impl Fetcher {
             stopped: AtomicBool::new(false),
             cluster_id: OnceLock::new(),
             last_warning: Mutex::default(),
+            paused_until: Mutex::new(Instant::now()),
             wanted: Mutex::default(),
         }
     }
@@ -121,6 +138,16 @@ impl Fetcher {
     /// Aborts the current fetch, and makes all later ones fail.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
+    }
+
+    fn pause_for_space(&self, attempt: Duration) {
+        let pause = (attempt * NO_SPACE_PAUSE_FACTOR).clamp(*NO_SPACE_PAUSES.start(), *NO_SPACE_PAUSES.end());
+        *self.paused_until.lock() = Instant::now() + pause;
+        tracing::error!(
+            "the disk has no space for a second copy of the store, which this node must fetch: free some, or stop \
+             the node and empty its data directory if the others are intact; the next attempt is in {} s",
+            pause.as_secs()
+        );
     }
 
     /// Returns the nodes to ask in this round, the most likely first.
@@ -144,9 +171,11 @@ impl Fetcher {
         let asked = client.fetch_snapshot(FetchSnapshotRequest { contains, cluster_id });
         let asked = tokio::time::timeout(READ_TIMEOUT, asked).await.map_err(|_| "no answer")?;
         let mut stream = asked.map_err(|status| status.message().to_owned())?.into_inner();
-        let here = |error| match error {
-            DirectoryError::Bundle(_) => error.to_string(),
-            _ => format!("this node cannot store its copy: {error}"),
+        let here = |error: DirectoryError| -> AnyError {
+            match error.is_disk_full() || matches!(error, DirectoryError::Bundle(_)) {
+                true => error.into(),
+                false => format!("this node cannot store its copy: {error}").into(),
+            }
         };
         let mut writer = directory.begin_install().map_err(here)?;
         loop {
@@ -160,7 +189,7 @@ impl Fetcher {
             }
             writer.chunk(&reply.data).map_err(here)?;
             if reply.last {
-                return Ok(writer.finish().map_err(here)?);
+                return writer.finish().map_err(here);
             }
         }
     }

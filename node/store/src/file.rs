@@ -61,6 +61,6 @@ pub trait File: Send + Sync {
 }
 
 /// Returns whether `error` means that there is no space, on the disk or in the user's quota.
-pub(crate) fn is_disk_full(error: &io::Error) -> bool {
+pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

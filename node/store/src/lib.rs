@@ -46,7 +46,7 @@ pub use btree::verify::{TreeSize, VerifyReport};
 pub use cache::{CacheCounts, Trickle};
 pub use checkpoint::CheckpointInfo;
 pub use error::{Damage, StoreError};
-pub use file::{Access, File, FileSystem};
+pub use file::{Access, File, FileSystem, is_disk_full};
 pub use layout::{BLOCK_BYTES, MAX_KEY_BYTES, MAX_LABEL_BYTES, MAX_VALUE_BYTES};
 pub use loan::Loan;
 pub use options::StoreOptions;

@@ -4,6 +4,7 @@ use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
 
 use bindery_tests::client::Client;
+use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, signal, stop_equal};
 use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;
@@ -25,17 +26,35 @@ fn flip_bits(node: &Node, text: &str) {
     store.sync_all().unwrap();
 }
 
-/// Starts a cluster, and restarts its last node with `text` damaged in its store.
-fn damaged(options: ClusterOptions, text: &str) -> ProcessCluster {
+/// Starts a cluster, stops its last node, and damages `text` in that node's store.
+fn stopped_with_damage(options: ClusterOptions, text: &str) -> ProcessCluster {
     let ldif = people(PEOPLE).replace("sn: u300\n", &format!("sn: u300\ndescription: {MARKER}\n"));
     let mut cluster = loaded(options, &ldif);
     cluster.equal_dumps();
     let node = cluster.nodes.last_mut().unwrap();
     node.stop();
     flip_bits(node, text);
+    cluster
+}
+
+/// Like [`stopped_with_damage`], but starts the node again.
+fn damaged(options: ClusterOptions, text: &str) -> ProcessCluster {
+    let mut cluster = stopped_with_damage(options, text);
+    let node = cluster.nodes.last_mut().unwrap();
     node.start();
     eventually(node, |node| answers(node, "/ready?write", 200, ""));
     cluster
+}
+
+/// Moves the store of a stopped node to a disk of its own, if this user may mount one.
+fn move_store(node: &Node) -> Option<SmallDisk> {
+    let (folder, aside) = (node.data().join("store"), node.directory.join("aside"));
+    std::fs::rename(&folder, &aside).unwrap();
+    let disk = SmallDisk::mount(folder.clone(), 64).inspect_err(|why| println!("skipped: {why}")).ok()?;
+    for file in std::fs::read_dir(aside).unwrap().map(Result::unwrap) {
+        std::fs::copy(file.path(), folder.join(file.file_name())).unwrap();
+    }
+    Some(disk)
 }
 
 #[track_caller]
@@ -72,6 +91,30 @@ fn u87_a_write_to_a_damaged_page_succeeds_even_on_the_leader() {
 #[test]
 fn u87_a_store_that_is_too_damaged_to_open_is_replaced() {
     is_repaired(damaged(ClusterOptions::default(), IN_THE_SCHEMA), PEOPLE);
+}
+
+#[test]
+fn a_store_on_its_own_disk_is_replaced_there() {
+    let mut cluster = stopped_with_damage(ClusterOptions::default(), IN_THE_SCHEMA);
+    let Some(_disk) = move_store(&cluster.nodes[2]) else { return };
+    cluster.nodes[2].start();
+    is_repaired(cluster, PEOPLE);
+}
+
+#[test]
+fn a_repair_that_does_not_fit_on_the_disk_pauses_until_there_is_space() {
+    const NO_SPACE: &str = "no space for a second copy";
+    let mut cluster = stopped_with_damage(ClusterOptions::default(), MARKER);
+    let node = &mut cluster.nodes[2];
+    let Some(disk) = move_store(node) else { return };
+    node.start();
+    eventually(node, |node| answers(node, "/ready?write", 200, ""));
+    disk.fill();
+    assert_eq!(found(node, "(uid=u300)"), None);
+    eventually(node, |node| node.output().contains(NO_SPACE));
+    assert!(!node.output().contains("restore a backup"), "{}", node.output());
+    disk.free();
+    is_repaired(cluster, PEOPLE);
 }
 
 #[test]
