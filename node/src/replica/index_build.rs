@@ -36,7 +36,8 @@ pub async fn run(
 ) {
     loop {
         let building = directory.view().indexes().iter().any(|index| !index.building.is_empty());
-        let pause = if building && cluster.status().role == Role::Leader {
+        // The commands would be refused, but only after the leader has read and sorted a range.
+        let pause = if building && cluster.status().role == Role::Leader && !cluster.is_low_on_space() {
             tokio::select! {
                 built = build_range(&config, &writes, &directory) => match built {
                     Ok(()) => Duration::ZERO,
