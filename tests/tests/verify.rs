@@ -139,6 +139,7 @@ fn a_repair_asks_for_the_absent_member_that_would_break_a_tie() {
     let advice = String::from_utf8_lossy(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     assert!(advice.contains("bring back") && !advice.contains("backup"), "{advice}");
+    bindery_tests::support::eventually(&cluster.nodes[0], |node| node.output().contains("no majority shows"));
 
     cluster.nodes[1].start();
     // Wait for this node only: the diverged one may refuse binds by now.

@@ -48,6 +48,11 @@ pub fn undisputed(replicas: &[Replica]) -> Option<&[TreeDigest]> {
     known.next().filter(|first| known.all(|trees| trees == *first))
 }
 
+/// Returns whether two of the members that did reply disagree.
+fn is_disputed(replicas: &[Replica]) -> bool {
+    replicas.iter().any(|replica| replica.trees.is_ok()) && undisputed(replicas).is_none()
+}
+
 /// Returns the trees that differ or exist on only one side.
 pub fn differing(a: &[TreeDigest], b: &[TreeDigest]) -> Vec<TreeId> {
     let lacks = |all: &[TreeDigest], one: &TreeDigest| !all.contains(one);
@@ -127,7 +132,7 @@ fn from_reply(reply: &DigestsReply) -> Result<Vec<TreeDigest>, String> {
 
 /// Compares each new set of digests with the other members, until the node stops.
 pub async fn run(network: NodeNetwork, cluster: Cluster, directory: Directory, mut stop: watch::Receiver<bool>) {
-    let mut compared = None;
+    let (mut compared, mut disputed) = (None, None);
     loop {
         let newest = directory.view().recorded_digests().ok().and_then(|mut noted| noted.pop());
         let pause = match newest {
@@ -149,6 +154,12 @@ pub async fn run(network: NodeNetwork, cluster: Cluster, directory: Directory, m
                     compared = Some(own);
                     POLL_INTERVAL
                 } else {
+                    if is_disputed(&replicas) && disputed.replace(own.index) != Some(own.index) {
+                        tracing::error!(
+                            index = own.index,
+                            "the replicas' data differs, and no majority shows which is right; run \"bindery verify\""
+                        );
+                    }
                     RETRY_DELAY
                 }
             }
