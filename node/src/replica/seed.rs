@@ -90,8 +90,13 @@ pub async fn run(
 ) {
     let folder = config.bootstrap.as_ref().and_then(|bootstrap| bootstrap.ldif_dir.clone());
     loop {
-        let pause = match directory.view().settings().value(SETTING) {
-            Some(WANTED) if cluster.status().role == Role::Leader => {
+        // Both must come from one view, which must not be held during a load.
+        let (is_wanted, is_bootstrapped) = {
+            let view = directory.view();
+            (is_pending(&view), view.settings().is_bootstrapped())
+        };
+        let pause = match is_wanted {
+            true if cluster.status().role == Role::Leader => {
                 tokio::select! {
                     loaded = load_all(&config.data, folder.as_deref(), &writes) => match loaded {
                         Ok(()) => return,
@@ -107,10 +112,10 @@ pub async fn run(
                 }
                 RETRY_DELAY
             }
-            Some(WANTED) => POLL_INTERVAL,
+            true => POLL_INTERVAL,
             // The bootstrap creates the setting, but only if there are files to load.
-            None if !directory.view().settings().is_bootstrapped() => POLL_INTERVAL,
-            _ => return,
+            false if !is_bootstrapped => POLL_INTERVAL,
+            false => return,
         };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
