@@ -1,5 +1,6 @@
 //! Periodic backups into a folder.
 
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,9 +17,11 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Writes backups until cancelled. A failed backup is reported and retried, and deletes nothing.
 pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep: usize) -> Result<(), CtlError> {
-    let failed = |error: std::io::Error| CtlError::file(dir, &error);
+    let failed = |error: io::Error| CtlError::file(dir, &error);
     std::fs::create_dir_all(dir).map_err(failed)?;
-    folder::remove_partial_files(dir).map_err(failed)?;
+    if let Err(error) = folder::remove_partial_files(dir) {
+        output::note(&format!("warning: cannot remove the partial files in {}: {error}", dir.display()));
+    }
     // Count from the newest backup, so that a restart does not change the schedule.
     let age = folder::age(&folder::backups(dir).map_err(failed)?, OffsetDateTime::now_utc());
     if let Some(wait) = age.and_then(|age| every.checked_sub(age)) {
@@ -32,17 +35,30 @@ pub(super) async fn run(connect: &ConnectArgs, dir: &Path, every: Duration, keep
             tokio::time::sleep(RETRY_DELAY.min(every)).await;
             continue;
         }
-        let mut present = folder::backups(dir).map_err(failed)?;
-        // The clock was wrong then or is wrong now, so nobody knows how old these are.
-        for later in present.split_off(present.partition_point(|path| *path <= fresh)) {
-            output::note(&format!("warning: {} is dated in the future, so it is kept", later.display()));
-        }
-        for old in &present[..present.len().saturating_sub(keep)] {
-            std::fs::remove_file(old).map_err(|error| CtlError::file(old, &error))?;
-        }
+        rotate(dir, &fresh, keep, |old| std::fs::remove_file(old));
         // Files must not decide this pause. If a wrong clock made them look old, backups in quick
         // succession would rotate out all earlier ones.
         tokio::time::sleep(every).await;
+    }
+}
+
+/// Removes all backups but the last `keep`, of which `fresh` is the newest. It only warns about
+/// errors, because the next backups matter more than the space.
+fn rotate(dir: &Path, fresh: &Path, keep: usize, mut remove: impl FnMut(&Path) -> io::Result<()>) {
+    let warn = |path: &Path, error| output::note(&format!("warning: cannot rotate {}: {error}", path.display()));
+    let mut present = match folder::backups(dir) {
+        Ok(present) => present,
+        Err(error) => return warn(dir, error),
+    };
+    // The clock was wrong then or is wrong now, so nobody knows how old these are.
+    for later in present.split_off(present.partition_point(|path| path.as_path() <= fresh)) {
+        output::note(&format!("warning: {} is dated in the future, so it is kept", later.display()));
+    }
+    for old in &present[..present.len().saturating_sub(keep)] {
+        match remove(old) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => warn(old, error),
+            _ => {}
+        }
     }
 }
 
@@ -71,4 +87,21 @@ pub(super) fn list(dir: &Path) -> Result<(), CtlError> {
         output::note(&format!("{} has no files named {}TIME{}", dir.display(), folder::PREFIX, folder::SUFFIX));
     }
     present.iter().try_for_each(|path| output::line(&path.display().to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_that_cannot_be_removed_does_not_stop_the_rotation() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = [1, 2, 3, 4].map(|day| dir.path().join(format!("directory-2001-01-0{day}T000000Z.bindery")));
+        paths.iter().for_each(|path| std::fs::write(path, "data").unwrap());
+        rotate(dir.path(), &paths[3], 2, |old| match old == paths[0] {
+            true => Err(io::ErrorKind::PermissionDenied.into()),
+            false => std::fs::remove_file(old),
+        });
+        assert_eq!(paths.map(|path| path.exists()), [true, false, true, true]);
+    }
 }
