@@ -16,3 +16,4 @@ pub mod proxy;
 pub mod sim;
 pub mod support;
 pub mod trace;
+pub mod transaction;

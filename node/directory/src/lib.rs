@@ -56,6 +56,7 @@ pub use search::exposure::Exposure;
 pub use search::feed::{Feed, Update};
 pub use search::history::HistoryExtent;
 pub use search::lookup::{BindBuffers, BindTarget};
+pub use search::newcomers::Newcomers;
 pub use search::plan;
 pub use search::request::{
     Check, Deref, Dereference, Extras, Flow, PlanMemo, SearchOutcome, SearchRequest, SearchSummary,

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, Search, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ProcessCluster, SUFFIX};
 use bindery_tests::support::wait_until;
+use bindery_tests::transaction::transaction;
 use bindery_wire::client::write_request;
 use bindery_wire::control::persistent_search::{ChangeType, PersistentSearch};
 use bindery_wire::control::sync::EntryState::{Add, Delete, Modify};
@@ -81,6 +82,21 @@ fn a_follower_misses_nothing_among_many_unrelated_changes() {
         follower.expect(id, [Sync(Modify, dn("a"))]);
         assert_eq!(follower.entries.last().unwrap().values("sn"), [round.to_string()]);
     }
+}
+
+#[test]
+fn an_entry_that_enters_the_result_is_added_even_if_it_changes_again_at_once() {
+    let (_cluster, mut writer, mut follower) = start(1);
+    let id = follower.follow(&search(SUFFIX, "(employeeType=active)"));
+    let activate = |writer: &mut Client| {
+        replace(writer, "a", "employeeType", "active");
+        replace(writer, "a", "mail", "a@example.com");
+        Ok(())
+    };
+    transaction(&mut writer, true, activate).unwrap().ok();
+    follower.expect(id, [Sync(Add, dn("a"))]);
+    replace(&mut writer, "a", "mail", "b@example.com");
+    follower.expect(id, [Sync(Modify, dn("a"))]);
 }
 
 #[test]

@@ -12,37 +12,13 @@ use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{SUFFIX, stop_equal};
 use bindery_tests::support::{dn, eventually, found, load, loaded, login, people, single};
-use bindery_wire::extended::{PasswordModifyRequest, TransactionEnd, decode_transaction_end_response};
+use bindery_tests::transaction::{transaction, transaction_with};
+use bindery_wire::extended::{PasswordModifyRequest, decode_transaction_end_response};
 use bindery_wire::oid::{control, extended};
 use bindery_wire::request::ChangeOperation::{Add, Increment};
 
 use crate::logins::change_password;
 use crate::support::{PATIENCE, Site, admin, as_user, replace, set, set_rules, values};
-
-/// Sends the updates of `work` in a transaction, and returns the result of its end.
-fn transaction(
-    client: &mut Client,
-    commit: bool,
-    work: impl FnOnce(&mut Client) -> io::Result<()>,
-) -> io::Result<Outcome> {
-    transaction_with(client, &[], commit, work)
-}
-
-/// Also attaches `controls` to the updates.
-fn transaction_with(
-    client: &mut Client,
-    controls: &[Asked],
-    commit: bool,
-    work: impl FnOnce(&mut Client) -> io::Result<()>,
-) -> io::Result<Outcome> {
-    let started = client.extended(extended::TRANSACTION_START, None)?;
-    let identifier = started.value.ok_or_else(|| io::Error::other(started.diagnostic))?;
-    let asked = Asked::new(control::TRANSACTION, |out| out.extend(&identifier));
-    client.with(&[controls, &[asked]].concat(), |client| Ok(work(client)))?;
-    let mut value = Vec::new();
-    TransactionEnd { commit, identifier: &identifier }.write(&mut value);
-    client.extended(extended::TRANSACTION_END, Some(&value))
-}
 
 pub fn all_or_nothing(site: &mut Site<'_>) {
     let (base, ann, bob) = (site.base.clone(), site.dn("ann"), site.dn("bob"));

@@ -31,11 +31,14 @@ use bindery_model::schema::AttrId;
 pub enum Update<'a> {
     /// The client need not know.
     None,
+    /// The entry may have entered the result, and a later record sends it. See
+    /// [`Newcomers`](crate::Newcomers).
+    Postponed,
     /// The entry is in the result, under the DN of the record.
     Present {
         /// Encoded as in a search result.
         attributes: &'a [u8],
-        /// The entry was not in the result before.
+        /// The entry was not in the result before. For a replica, a doubt suffices.
         is_new: bool,
     },
     /// The entry was deleted from the result. These were its attributes.
@@ -192,28 +195,34 @@ impl Feed<'_> {
         let now = self.standing(record, &image, (&record.dn, new))?;
         let before =
             if may_cross { self.standing(record, &image.undone(self.view, record)?, (old_dn, old))? } else { now };
+        // After later changes, `before` is only a guess. Two loads can leave the same CSN, so only
+        // a fresh one proves that there were none.
+        let is_guess = may_cross && !(is_current && at.mark.has_stamped(&record.csn));
         if now != Standing::InResult {
-            // After later changes, `before` is only a guess. A needless deletion does no harm.
-            // Two loads can leave the same CSN, so only a fresh one proves that there were none.
-            let is_guess = may_cross && !(is_current && at.mark.has_stamped(&record.csn));
+            // A needless deletion does no harm.
             let guesses_rights = is_guess && self.rights_depend.on_values;
             // The current rights decide whether a dynamic membership shows, even for `before`.
             let guesses_groups = self.presenter.tests_groups && self.rights_depend.on_values;
             let guesses_match = is_guess || may_cross && (guesses_groups || kind == RecordKind::Rename);
             let dn = if self.rights_depend_on_others() { "" } else { old_dn };
+            let silence =
+                if now == Standing::Unknown && self.request.for_replica { Update::Postponed } else { Update::None };
             return Ok(match before {
-                Standing::OutOfScope => Update::None,
+                Standing::OutOfScope => silence,
                 _ if guesses_rights => Update::Left { dn: "" },
                 Standing::Unknown if may_cross || kind == RecordKind::Delete => Update::Left { dn: "" },
                 Standing::InResult => Update::Left { dn },
                 Standing::Mismatch if guesses_match => Update::Left { dn },
-                _ => Update::None,
+                _ => silence,
             });
         }
         if kind == RecordKind::Modify && !is_current && self.request.for_replica {
             // A later record sends the entry.
-            return Ok(Update::None);
+            return Ok(if may_cross { Update::Postponed } else { Update::None });
         }
+        let is_new = kind == RecordKind::Add
+            || before != Standing::InResult
+            || is_guess && self.request.for_replica && (self.filter_tests_values() || self.rights_depend.on_values);
         let mut picker = std::mem::take(&mut self.picker);
         let (large, _) = self.show(record, &image, (&record.dn, new), |shown| {
             self.presenter.encode(shown, &record.dn, &mut picker, &mut 0)
@@ -223,7 +232,7 @@ impl Feed<'_> {
         Ok(match large {
             Some(bytes) => Update::Large(bytes),
             None if kind == RecordKind::Delete => Update::Deleted { attributes },
-            None => Update::Present { attributes, is_new: kind == RecordKind::Add || before != Standing::InResult },
+            None => Update::Present { attributes, is_new },
         })
     }
 

@@ -13,7 +13,7 @@
 //! * `decoy` and `password_rules`, which serve logins and password changes.
 //! * `sort` and `dereference`, for the controls of those names.
 //! * `authorize`, which maps names to identities and decides who may act as whom.
-//! * `feed`, `image` and `touched`, for searches that follow changes.
+//! * `feed`, `image`, `newcomers` and `touched`, for searches that follow changes.
 //! * `walk`, which traverses a subtree for a dump.
 
 pub(crate) mod account;
@@ -36,6 +36,7 @@ pub(crate) mod history;
 mod image;
 pub(crate) mod limits;
 pub(crate) mod lookup;
+pub(crate) mod newcomers;
 mod order;
 mod password_rules;
 pub mod plan;

@@ -1,12 +1,12 @@
 //! Searches that follow changes: content synchronisation and persistent search.
 //!
-//! A follower holds only its position in the history, so a slow client queues nothing on the node.
+//! A follower holds little more than its position in the history, so a slow client queues nothing.
 //! The refresh runs on one version, and its cookie names that version.
 
 use std::time::{Duration, Instant};
 
 use bindery_directory::history::{Mark, Position};
-use bindery_directory::{Deref, Identity, OpError, ReadView, Scope, SearchItem, SearchOutcome, Update};
+use bindery_directory::{Deref, Identity, Newcomers, OpError, ReadView, Scope, SearchItem, SearchOutcome, Update};
 use bindery_wire::control::Control;
 use bindery_wire::control::persistent_search::PersistentSearch;
 use bindery_wire::control::sync::{EntryState, SyncDone, SyncInfo, SyncState};
@@ -57,6 +57,7 @@ pub struct Follower {
     /// Set if the client already has entries, which a present phase may rename.
     order: Option<ParentsFirst>,
     position: Position,
+    newcomers: Newcomers,
     /// The last log entry that the replay has read to its end.
     replayed: Option<Mark>,
     /// The updates that the probe has found in the log entry at `position`.
@@ -120,6 +121,7 @@ impl Follower {
             view,
             order,
             position,
+            newcomers: Newcomers::default(),
             replayed: None,
             probed: 0,
             caught_up: 0,
@@ -217,7 +219,7 @@ impl Follower {
 
     /// Reads the history for one slice, and sends the updates unless it only probes.
     fn pass(&mut self, connection: &mut Connection, view: &ReadView, began: Instant) -> Result<Halt, OpError> {
-        let Follower { query, protocol, stage, position, replayed, probed, .. } = self;
+        let Follower { query, protocol, stage, position, newcomers, replayed, probed, .. } = self;
         let (full, output, id) = (connection.server.unsent.share(), &mut connection.output, query.message_id);
         let (selection, mut sent) = (query.selection(), 0);
         let halt = view.with_feed(&query.request(&selection), &connection.identity, |feed| {
@@ -230,12 +232,14 @@ impl Follower {
                     // No cookie lies within a log entry, so a replay would never get past one that
                     // exceeds the size limit.
                     if let Some(limit) = query.size_left {
-                        *probed += u64::from(feed.update(&change)? != Update::None);
+                        *probed += u64::from(!matches!(feed.update(&change)?, Update::None | Update::Postponed));
                         if *probed > limit {
                             return Ok(Halt::NeedsRefresh);
                         }
                     }
                     Update::None
+                } else if query.for_replica {
+                    newcomers.settle(record.entry_id, feed.update(&change)?)
                 } else {
                     feed.update(&change)?
                 };
@@ -271,6 +275,7 @@ impl Follower {
                     return Ok(Halt::Paused);
                 }
             }
+            *newcomers = Newcomers::default();
             Ok(Halt::CaughtUp)
         });
         drop(selection);

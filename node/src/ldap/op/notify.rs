@@ -65,7 +65,7 @@ pub fn sync_update(
     (cookie, csns): (Option<&[u8]>, &CsnRange),
 ) {
     let (state, dn, attributes) = match *update {
-        Update::None | Update::Large(_) => return,
+        Update::None | Update::Postponed | Update::Large(_) => return,
         Update::Present { attributes, is_new } if is_new || is_refresh => (EntryState::Add, &*record.dn, attributes),
         Update::Present { attributes, .. } => (EntryState::Modify, &*record.dn, attributes),
         Update::Deleted { .. } => (EntryState::Delete, &*record.dn, &[][..]),

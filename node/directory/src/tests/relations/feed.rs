@@ -3,6 +3,7 @@
 use super::*;
 use crate::search::emit::SearchItem;
 use crate::search::feed::Update;
+use crate::search::newcomers::Newcomers;
 use crate::search::request::{Check, Flow};
 use crate::tests::search::decode;
 
@@ -63,13 +64,18 @@ struct Replica<'a> {
     ask: Ask<'a>,
     content: Content,
     position: Position,
+    newcomers: Newcomers,
+    /// An entry that first came as a modification. Only a later change of a group or of the
+    /// client's rights excuses that, and it causes a refresh.
+    unannounced: Option<String>,
     refreshes: usize,
     updates: usize,
 }
 
 impl<'a> Replica<'a> {
     fn new(node: &Node, ask: Ask<'a>) -> Replica<'a> {
-        Replica { content: result(&node.view(), &ask), ask, position: head(node), refreshes: 0, updates: 0 }
+        let (content, newcomers) = (result(&node.view(), &ask), Newcomers::default());
+        Replica { content, ask, position: head(node), newcomers, unannounced: None, refreshes: 0, updates: 0 }
     }
 
     fn is_restricted(&self) -> bool {
@@ -101,6 +107,7 @@ impl<'a> Replica<'a> {
             Update::Present { attributes, .. } | Update::Deleted { attributes } => (&*record.dn, pairs(attributes)),
             Update::Left { dn } => (dn, Attributes::new()),
             Update::Large(_) => panic!("the request has no limit"),
+            Update::Postponed => panic!("the update is settled"),
         };
         self.updates += 1;
         let former = record.old_dn.as_deref().filter(|_| matches!(update, Update::Present { is_new: false, .. }));
@@ -111,11 +118,19 @@ impl<'a> Replica<'a> {
         if !self.ask.for_replica {
             return;
         }
-        if let Update::Present { .. } = update {
+        if let Update::Present { is_new, .. } = update {
+            if !is_new && !self.content.contains_key(&record.entry_id) {
+                self.unannounced = Some(dn.to_owned());
+            }
             self.put(record.entry_id, dn, attributes);
         } else if let Some((dn, _)) = self.content.remove(&record.entry_id).filter(|_| self.copies_everything()) {
             assert!(self.content.values().all(|(own, _)| split(own).1 != dn), "{dn} has children");
         }
+    }
+
+    fn refresh(&mut self, node: &Node) {
+        *self =
+            Replica { refreshes: self.refreshes + 1, updates: self.updates, ..Replica::new(node, self.ask.clone()) };
     }
 
     /// Reads the whole result again if a change ahead requires it, as a node does for a cookie.
@@ -133,8 +148,7 @@ impl<'a> Replica<'a> {
             })
         });
         if needs_refresh.unwrap() {
-            (self.content, self.position) = (result(&view, ask), head(node));
-            self.refreshes += 1;
+            self.refresh(node);
         }
     }
 
@@ -147,11 +161,14 @@ impl<'a> Replica<'a> {
                     let change = view.next_parsed_change(self.position)?.unwrap();
                     assert_eq!((change.at, &change.record), (at, &record));
                     if ask.for_replica && feed.needs_refresh(&change)? {
-                        (self.content, self.position) = (result(&view, &ask), head(node));
-                        self.refreshes += 1;
+                        self.refresh(node);
                         break;
                     }
-                    self.take(&record, &feed.update(&change)?, readable);
+                    let mut update = feed.update(&change)?;
+                    if ask.for_replica {
+                        update = self.newcomers.settle(record.entry_id, update);
+                    }
+                    self.take(&record, &update, readable);
                     self.position = at;
                 }
                 Ok(())
@@ -159,9 +176,11 @@ impl<'a> Replica<'a> {
         });
         followed.unwrap();
         if ask.for_replica && self.position == head(node) {
+            self.newcomers = Newcomers::default();
             let expected = result(&view, &ask);
+            let Ask { base, scope, filter, identity, .. } = &ask;
+            assert_eq!(self.unannounced, None, "{base} {scope:?} {filter} {identity:?}");
             for id in expected.keys().chain(self.content.keys()) {
-                let Ask { base, scope, filter, identity, .. } = &ask;
                 assert_eq!(self.content.get(id), expected.get(id), "{base} {scope:?} {filter} {identity:?}");
             }
         }
