@@ -99,6 +99,19 @@ fn a_policy_holds_on_connections_that_allow_no_login() {
 }
 
 #[test]
+fn a_rule_about_the_connection_still_admits_a_login_after_a_write() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 5\n");
+    let rules = "access to attrs=userPassword by anonymous peername.regex=^IP=127 auth\naccess to * by users read";
+    node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
+    let mut client = Client::connect(node.ldap).unwrap();
+    // The second login clears the failure, so the log advances while it runs.
+    client.bind(&dn("u0"), "wrong").unwrap().is(49);
+    client.bind(&dn("u0"), "secret").unwrap().ok();
+}
+
+#[test]
 fn u13_a_client_that_asks_gets_the_policy_control_even_if_it_is_empty() {
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];

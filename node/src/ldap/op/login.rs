@@ -108,7 +108,7 @@ async fn confirm(
     mut verdict: BindVerdict,
 ) -> Result<BindVerdict, Answer> {
     for _ in 0..CONFIRMATIONS_MAX {
-        let now = connection.server.reads.latest().bind_target(name)?;
+        let now = connection.latest().bind_target(name)?;
         // If there was an account already, its policy has judged the state after the wait.
         let is_same = target.as_ref().zip(now.as_ref()).is_some_and(|(then, now)| {
             (&then.identity, &then.passwords) == (&now.identity, &now.passwords)
