@@ -6,10 +6,11 @@ use bindery_tests::client::{Asked, Client, Entry, Found, Search, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::SUFFIX;
-use bindery_tests::support::{TOP, loaded, login, metric, people, single};
+use bindery_tests::support::{TOP, dn, loaded, login, metric, people, single};
 use bindery_wire::control::sort::SortResponse;
 use bindery_wire::control::virtual_list_view::{VlvResponse, VlvTarget};
 use bindery_wire::oid::control;
+use bindery_wire::request::ChangeOperation::{Add, Delete};
 
 use crate::support::{Site, admin, set, set_rules, sorted_by, window};
 
@@ -97,6 +98,23 @@ fn in_pages(clients: &mut [Client], query: &Search, sort: &[Asked], size: i32) -
         }
     }
     dns
+}
+
+#[test]
+fn a_paged_search_does_not_inherit_what_an_earlier_run_has_left_on_a_connection() {
+    let group = format!("cn=staff,{SUFFIX}");
+    let members: String =
+        (0..200).filter(|at| *at != 30).map(|at| format!("member: {}\n", dn(&format!("u{at}")))).collect();
+    let cluster = loaded(single(), &format!("{}dn: {group}\nobjectClass: groupOfNames\n{members}", people(400)));
+    let mut clients = [admin(&cluster.nodes[0]), admin(&cluster.nodes[0])];
+    let query = search(SUFFIX, &format!("(memberOf={group})"));
+    // The newcomer belongs on the second page in either order.
+    for (sort, size) in [(&[][..], 25), (&[sorted_by(&["sn"])], 80)] {
+        clients[1].with(sort, |client| client.search(&query.clone().page(size, b""))).ok();
+        clients[0].modify(&group, &[(Add, "member", &[&dn("u30")])]).unwrap().ok();
+        assert_eq!(in_pages(&mut clients, &query, sort, size).len(), 200, "{size}");
+        clients[0].modify(&group, &[(Delete, "member", &[&dn("u30")])]).unwrap().ok();
+    }
 }
 
 fn check(clients: &mut [Client], rng: &mut Rng, filter: &str, keys: &[&str]) {

@@ -204,6 +204,11 @@ impl PlanMemo {
         self.long.get_or_insert_default();
     }
 
+    /// Returns whether the memo could hide an entry from a search that begins later.
+    pub fn can_go_stale(&mut self) -> bool {
+        !self.members.get_mut().is_empty() || self.aliases.get_mut().is_some() || self.long.is_some()
+    }
+
     /// Drops the resolved filter, which takes far more memory than the rest.
     pub fn forget_filter(&mut self) {
         if let Some(long) = &mut self.long {

@@ -17,6 +17,9 @@ pub(super) struct Page {
     fingerprint: u128,
     /// The number of entries sent on all pages so far. Tracked only if the total is limited.
     sent: Option<u32>,
+    /// A log index from the start of the search, or later. What a node keeps between pages is at
+    /// least this new. A later run of the same search must not find it under its own cookie.
+    since: u64,
 }
 
 /// Where the previous page has ended.
@@ -26,17 +29,20 @@ pub(super) enum Resume<'a> {
 }
 
 impl Page {
-    /// Checks the cookie of a request. `order` describes the sort keys of a sorted search.
+    /// Checks the cookie of a request. `order` describes the sort keys of a sorted search, and
+    /// `index` is that of the request's view.
     pub(super) fn open<'a>(
         paged: &'a Paged,
         (request, filter): (&SearchRequest<'_>, &Filter),
         identity: &Identity,
         order: Option<String>,
+        index: u64,
     ) -> Result<(Page, Option<Resume<'a>>), Answer> {
         let mut page = Page {
             left: paged.size,
             fingerprint: fingerprint(request, filter, identity, order.as_deref()),
             sent: None,
+            since: index,
         };
         let Some((length, sorted)) = paged.cookie.split_last() else { return Ok((page, None)) };
         let (cookie, position) = match order {
@@ -44,7 +50,14 @@ impl Page {
             None => (&paged.cookie[..], &[][..]),
         };
         let (after, rest) = cookie.split_first_chunk::<8>().ok_or_else(Answer::bad_cookie)?;
-        let (seal, count) = rest.split_first_chunk::<16>().ok_or_else(Answer::bad_cookie)?;
+        let (seal, rest) = rest.split_first_chunk::<16>().ok_or_else(Answer::bad_cookie)?;
+        let (count, since) = match order {
+            Some(_) => (rest, after),
+            None => rest.split_last_chunk::<8>().unwrap_or((rest, &[0; 8])),
+        };
+        if let since @ 1.. = u64::from_be_bytes(*since) {
+            page.since = since;
+        }
         page.sent = count.try_into().ok().map(u32::from_be_bytes);
         if *seal != page.seal() || (page.sent.is_none() && !count.is_empty()) {
             return Err(Answer::bad_cookie());
@@ -77,11 +90,15 @@ impl Page {
     /// Encodes the last entry id examined, the seal and, if tracked, the number of entries sent. A
     /// sorted search appends its position, and the length of what precedes that. The cookie needs
     /// no secret, because access is checked again for every entry.
-    pub(super) fn cookie(&self, resume: &Resume<'_>) -> Vec<u8> {
-        let after = if let Resume::Id(id) = resume { *id } else { 0 };
+    ///
+    /// A sorted search has `since` in place of the id. Others append it only if the node `keeps`
+    /// something that can go stale, because older versions reject such a cookie.
+    pub(super) fn cookie(&self, resume: &Resume<'_>, keeps: bool) -> Vec<u8> {
+        let after = if let Resume::Id(id) = resume { *id } else { self.since };
         let mut cookie = [&after.to_be_bytes()[..], &self.seal()].concat();
         cookie.extend(self.sent.iter().flat_map(|sent| sent.to_be_bytes()));
         match resume {
+            Resume::Id(_) if keeps => [&cookie, &self.since.to_be_bytes()[..]].concat(),
             Resume::Id(_) => cookie,
             Resume::Sorted(position) => [&cookie, *position, &[cookie.len() as u8]].concat(),
         }

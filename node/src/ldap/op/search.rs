@@ -79,7 +79,8 @@ pub async fn start(
     let (mut page, mut resume_after, mut memo) = (None, None, PlanMemo::default());
     if let Some(paged) = &controls.paged {
         let order = sorting.as_ref().and_then(|sorting| sorting.order.clone());
-        let (opened, resume) = Page::open(paged, (request, &filter), &connection.identity, order)?;
+        let (opened, resume) =
+            Page::open(paged, (request, &filter), &connection.identity, order, view.applied_index())?;
         page = Some(opened);
         match (resume, &mut sorter) {
             (Some(Resume::Id(id)), _) => resume_after = Some(id),
@@ -200,7 +201,7 @@ impl Sliced for RunningSearch {
             }
             Ok(SearchOutcome::Page { next }) => {
                 let resume = self.query.sorter.as_ref().map_or(Resume::Id(next), |own| Resume::Sorted(own.position()));
-                let cookie = self.page.as_ref().map(|page| page.cookie(&resume));
+                let cookie = self.page.as_ref().map(|page| page.cookie(&resume, self.query.memo.can_go_stale()));
                 if let Some((cookie, sorter)) = cookie.clone().zip(self.query.sorter.take()) {
                     connection.server.held.park(connection.number(), cookie, sorter);
                 }
