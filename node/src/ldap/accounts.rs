@@ -51,6 +51,8 @@ pub struct Accounts {
 /// Account state that only this node knows.
 struct LocalState {
     state: AccountState,
+    /// The stored state that it began with. A later lock, unlock or reset takes precedence.
+    stored: AccountState,
     at: Instant,
     /// The start of the quorum outage, if any, during which the state was recorded.
     cut_off: Option<Instant>,
@@ -200,7 +202,7 @@ impl Accounts {
         if local.len() >= LOCAL_STATES_MAX {
             local.clear();
         }
-        local.insert(id, LocalState { state, at: Instant::now(), cut_off });
+        local.insert(id, LocalState { state, stored: account.state.clone(), at: Instant::now(), cut_off });
         verdict
     }
 }
@@ -216,5 +218,16 @@ fn effective_state(
         Some(_) => local.cut_off == cut_off,
         None => local.at.elapsed() < LOCAL_STATE_TTL,
     };
-    local.get(&id).filter(is_valid).map_or(stored, |local| &local.state).clone()
+    local.get(&id).filter(is_valid).filter(|local| local.stored == *stored).map_or(stored, |local| &local.state).clone()
+}
+
+#[test]
+fn local_state_yields_to_a_change_of_the_stored_state() {
+    let stored = AccountState::default();
+    let state = AccountState { last_success_us: Some(1), ..stored.clone() };
+    let own = LocalState { state: state.clone(), stored: stored.clone(), at: Instant::now(), cut_off: None };
+    let local = HashMap::from([(7, own)]);
+    assert_eq!(effective_state(&local, None, 7, &stored), state);
+    let disabled = AccountState { disabled: true, ..stored };
+    assert_eq!(effective_state(&local, None, 7, &disabled), disabled);
 }
