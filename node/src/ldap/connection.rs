@@ -125,6 +125,11 @@ impl Connection {
         self.act_as_itself();
         self.session.clear();
         self.long_search = None;
+        self.expire_transaction();
+    }
+
+    /// Releases the memory of a transaction that is too old.
+    pub(super) fn expire_transaction(&mut self) {
         if let Some(transaction) = &mut self.transaction {
             transaction.expire();
         }
