@@ -26,6 +26,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::shared::Shared;
+use super::stream::IDLE_TIMEOUT;
 use crate::host::process;
 use job::{Content, Job, Options};
 use progress::{Counters, End, show_progress};
@@ -35,7 +36,7 @@ use receive::Chunks;
 /// How long a new load waits for the previous one, which takes a moment to stop after its client
 /// disconnects.
 const PREVIOUS_LOAD_TIMEOUT: Duration = Duration::from_secs(5);
-/// The number of replies buffered for a slow client.
+/// The number of replies buffered for a slow client, both before and after [`progress::relay`].
 const REPLY_QUEUE_LEN: usize = 64;
 /// The number of chunks buffered ahead of the parser, 24 KiB each.
 const CHUNK_QUEUE_LEN: usize = 32;
@@ -69,7 +70,8 @@ pub async fn start(
     let scheme = shared.parts.directory.view().settings().in_force().password_scheme;
     let block_bytes = incremental::block_size(shared.parts.config.budget.commands_bytes);
     let options = Options::new(&begin, block_bytes, scheme);
-    let (replies, stream) = mpsc::channel(REPLY_QUEUE_LEN);
+    let ((replies, queued), (relayed, stream)) = (mpsc::channel(REPLY_QUEUE_LEN), mpsc::channel(REPLY_QUEUE_LEN));
+    tokio::spawn(progress::relay(queued, relayed, IDLE_TIMEOUT));
     let job = Job { shared: shared.clone(), options, rebase, client, counters: Arc::default(), replies };
     tokio::spawn(run(job, requests, permit));
     Ok(ReceiverStream::new(stream))

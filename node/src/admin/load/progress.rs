@@ -160,6 +160,29 @@ pub async fn show_progress(counters: Arc<Counters>, replies: Replies) {
     }
 }
 
+/// Passes replies on to the client, and hangs up if it reads nothing for `idle_max`. The load then
+/// ends as if the client had left, instead of blocking all later ones.
+pub async fn relay(mut queued: mpsc::Receiver<Result<LoadReply, Status>>, client: Replies, idle_max: Duration) {
+    loop {
+        let reply = tokio::select! {
+            reply = queued.recv() => reply,
+            () = client.closed() => None,
+        };
+        match reply {
+            None => return,
+            // A client may send all its input before it reads.
+            Some(progress @ Ok(LoadReply { message: Some(load_reply::Message::Progress(_)) })) => {
+                let _ = client.try_send(progress);
+            }
+            Some(reply) => {
+                if let Err(mpsc::error::SendTimeoutError::Timeout(_)) = client.send_timeout(reply, idle_max).await {
+                    return tracing::warn!("aborted a load: its client read nothing for {} s", idle_max.as_secs());
+                }
+            }
+        }
+    }
+}
+
 /// The progress of another node in a bulk load.
 #[derive(Debug)]
 pub struct FollowerProgress {
@@ -183,4 +206,16 @@ impl FollowerProgress {
             cpu_ms: self.cpu_ms.load(Ordering::Relaxed),
         }
     }
+}
+
+#[tokio::test]
+async fn a_client_that_does_not_read_ends_the_load_unless_it_misses_only_progress() {
+    let ((replies, queued), (client, _unread)) = (mpsc::channel(1), mpsc::channel(1));
+    tokio::spawn(relay(queued, client, Duration::from_millis(1)));
+    let send = async |message| replies.send(Ok(LoadReply { message: Some(message) })).await.unwrap();
+    for _ in 0..5 {
+        send(load_reply::Message::Progress(LoadProgress::default())).await;
+    }
+    send(load_reply::Message::Problem(LoadProblem::default())).await;
+    tokio::time::timeout(Duration::from_secs(60), replies.closed()).await.unwrap();
 }
