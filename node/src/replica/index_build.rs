@@ -22,7 +22,9 @@ use crate::host::background;
 
 /// How often the leader checks for an index to build.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The delay doubles with each failure in a row, because an attempt reads and sorts a whole range.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 /// How many commands the builder thread may queue before they are proposed.
 const QUEUE_CAPACITY: usize = 1;
 
@@ -34,16 +36,17 @@ pub async fn run(
     directory: Directory,
     mut stop: watch::Receiver<bool>,
 ) {
+    let mut pause = Duration::ZERO;
     loop {
         let building = directory.view().indexes().iter().any(|index| !index.building.is_empty());
         // The commands would be refused, but only after the leader has read and sorted a range.
-        let pause = if building && cluster.status().role == Role::Leader && !cluster.is_low_on_space() {
+        pause = if building && cluster.status().role == Role::Leader && !cluster.is_low_on_space() {
             tokio::select! {
                 built = build_range(&config, &writes, &directory) => match built {
                     Ok(()) => Duration::ZERO,
                     Err(why) => {
                         tracing::warn!("the index build failed and will be retried: {why}");
-                        RETRY_DELAY
+                        (pause * 2).clamp(RETRY_DELAY, RETRY_DELAY_MAX)
                     }
                 },
                 _ = stop.wait_for(|stop| *stop) => return,
