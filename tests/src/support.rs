@@ -94,6 +94,17 @@ pub fn metric(node: &Node, name: &str) -> f64 {
     http::metric(&http::get(node.http, "/metrics").unwrap().1, name).unwrap()
 }
 
+/// Returns a numeric field of a node's own status.
+pub fn status_field(node: &Node, field: &str) -> u64 {
+    let status: serde_json::Value = serde_json::from_str(&node.admin_ok(&["status", "-o", "json"])).expect("JSON");
+    let nodes = status["nodes"].as_array().expect("nodes");
+    nodes
+        .iter()
+        .find(|other| other["name"] == node.name.as_str())
+        .and_then(|own| own[field].as_u64())
+        .unwrap_or_default()
+}
+
 /// Lets this process open as many files as it may, and returns that number if it is finite.
 pub fn raise_file_limit() -> Option<u64> {
     let maximum = getrlimit(Resource::Nofile).maximum;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::support::status_field;
 use bindery_wire::request::ChangeOperation;
 
 /// Enough people to exceed the retained log several times over.
@@ -234,7 +235,7 @@ fn c8_a_wiped_node_catches_up_by_itself_through_a_snapshot() {
         client.add_person(SUFFIX, &format!("while-{i}")).expect("a connection").ok();
     }
     let end = Instant::now() + Duration::from_secs(60);
-    while purged(&cluster, leader) == 0 {
+    while status_field(&cluster.nodes[leader], "purged") == 0 {
         assert!(Instant::now() < end, "the log is not purged\n{}", cluster.output());
         client.modify(SUFFIX, &[(ChangeOperation::Replace, "description", &["again"])]).expect("a connection").ok();
         std::thread::sleep(Duration::from_millis(200));
@@ -257,14 +258,6 @@ fn c8_a_wiped_node_catches_up_by_itself_through_a_snapshot() {
 
 fn status(cluster: &ProcessCluster, asked: usize) -> serde_json::Value {
     serde_json::from_str(&cluster.nodes[asked].admin_ok(&["status", "-o", "json"])).expect("JSON")
-}
-
-/// Returns the index up to which the node has purged its log.
-fn purged(cluster: &ProcessCluster, asked: usize) -> u64 {
-    let answer = status(cluster, asked);
-    let nodes = answer["nodes"].as_array().unwrap_or_else(|| panic!("no nodes in {answer}"));
-    let own = nodes.iter().find(|n| n["name"] == cluster.nodes[asked].name.as_str());
-    own.and_then(|n| n["purged"].as_u64()).unwrap_or_default()
 }
 
 /// Returns whether a membership change is in progress.

@@ -7,22 +7,12 @@ use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::peons;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, stop_equal};
+use bindery_tests::support::status_field;
 use bindery_wire::request::ChangeOperation;
 
 const WRITERS: usize = 8;
 const MEMORY_MIB: u64 = 256;
 const MIB: u64 = 1 << 20;
-
-/// Returns a numeric field of a node's own status.
-fn own(node: &Node, field: &str) -> u64 {
-    let status: serde_json::Value = serde_json::from_str(&node.admin_ok(&["status", "-o", "json"])).expect("JSON");
-    let nodes = status["nodes"].as_array().expect("nodes");
-    nodes
-        .iter()
-        .find(|other| other["name"] == node.name.as_str())
-        .and_then(|own| own[field].as_u64())
-        .unwrap_or_default()
-}
 
 fn answers_strict_reads(node: &Node) -> bool {
     let request = search(SUFFIX, "(uid=nobody)").strict();
@@ -77,7 +67,7 @@ fn an_empty_node_installs_a_snapshot_while_eight_clients_write() {
             })
             .collect();
         let end = Instant::now() + Duration::from_secs(120);
-        while serving.iter().any(|node| own(node, "purged") == 0) {
+        while serving.iter().any(|node| status_field(node, "purged") == 0) {
             assert!(Instant::now() < end, "the log is not purged");
             std::thread::sleep(Duration::from_millis(200));
         }
@@ -105,9 +95,9 @@ fn an_empty_node_installs_a_snapshot_while_eight_clients_write() {
     let peaks: Vec<u64> = nodes.iter().map(|node| node.resident_peak_bytes() / MIB).collect();
     println!("{left} people added meanwhile; peaks of {peaks:?} MiB, {MEMORY_MIB} MiB configured");
     assert!(peaks.iter().all(|peak| *peak < MEMORY_MIB * 11 / 10), "{peaks:?} MiB");
-    let last = nodes.iter().map(|node| own(node, "commit")).max().unwrap_or_default();
+    let last = nodes.iter().map(|node| status_field(node, "commit")).max().unwrap_or_default();
     let end = Instant::now() + Duration::from_secs(60);
-    while nodes.iter().any(|node| own(node, "applied") < last) {
+    while nodes.iter().any(|node| status_field(node, "applied") < last) {
         assert!(Instant::now() < end, "not all nodes reached entry {last}");
         std::thread::sleep(Duration::from_millis(50));
     }

@@ -67,7 +67,7 @@ impl Fetch for Fetcher {
         if self.stopped.load(Ordering::Acquire) {
             return Err(MachineError::new(STOPPED));
         }
-        if Instant::now() < *self.paused_until.lock() {
+        if self.is_paused() {
             return Ok(false);
         }
         let damage = directory.damage().map(tracing::field::display);
@@ -105,6 +105,20 @@ impl Fetch for Fetcher {
     fn wanted(&self) -> Option<Vec<Peer>> {
         self.wanted.lock().take()
     }
+
+    fn pause_for_space(&self, attempt: Duration) {
+        let pause = (attempt * NO_SPACE_PAUSE_FACTOR).clamp(*NO_SPACE_PAUSES.start(), *NO_SPACE_PAUSES.end());
+        *self.paused_until.lock() = Instant::now() + pause;
+        tracing::error!(
+            "the disk has no space for the copy of the store that this node must fetch: free some, or stop \
+             the node and empty its data directory if the others are intact; the next attempt is in {} s",
+            pause.as_secs()
+        );
+    }
+
+    fn is_paused(&self) -> bool {
+        Instant::now() < *self.paused_until.lock()
+    }
 }
 
 impl Fetcher {
@@ -138,16 +152,6 @@ impl Fetcher {
     /// Aborts the current fetch, and makes all later ones fail.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
-    }
-
-    fn pause_for_space(&self, attempt: Duration) {
-        let pause = (attempt * NO_SPACE_PAUSE_FACTOR).clamp(*NO_SPACE_PAUSES.start(), *NO_SPACE_PAUSES.end());
-        *self.paused_until.lock() = Instant::now() + pause;
-        tracing::error!(
-            "the disk has no space for a second copy of the store, which this node must fetch: free some, or stop \
-             the node and empty its data directory if the others are intact; the next attempt is in {} s",
-            pause.as_secs()
-        );
     }
 
     /// Returns the nodes to ask in this round, the most likely first.

@@ -55,6 +55,14 @@ pub trait Fetch: Send + Sync {
     fn wanted(&self) -> Option<Vec<Peer>> {
         None
     }
+
+    /// Notes that a copy did not fit on the disk, after an attempt of this length.
+    fn pause_for_space(&self, _attempt: Duration) {}
+
+    /// Returns whether it is too early for another copy after [`Fetch::pause_for_space`].
+    fn is_paused(&self) -> bool {
+        false
+    }
 }
 
 /// Checkpoint statistics since the node started.
@@ -243,6 +251,16 @@ fn failed(what: &'static str) -> impl FnOnce(DirectoryError) -> MachineError {
     move |error| MachineError::caused(format!("{what}: {error}"), error)
 }
 
+/// Like [`failed`], for the leader's snapshot. Pauses further copies if the disk is full.
+fn not_stored(fetcher: &dyn Fetch, began: Instant) -> impl FnOnce(DirectoryError) -> MachineError {
+    move |error| {
+        if error.is_disk_full() {
+            fetcher.pause_for_space(began.elapsed());
+        }
+        failed("snapshot")(error)
+    }
+}
+
 /// Converts to the directory's type.
 pub fn applied_from_raft(applied: &Applied) -> bindery_directory::Applied {
     let record = applied.membership.as_ref();
@@ -369,15 +387,21 @@ impl Machine for DirectoryMachine {
     }
 
     fn begin_install(&self) -> Result<Box<dyn SnapshotSink>, MachineError> {
+        if self.fetcher.is_paused() {
+            return Err(MachineError::new("this node's disk had no space for the last snapshot"));
+        }
         let mut incoming = self.incoming.lock();
         if incoming.is_refused || incoming.transfer.strong_count() > 0 {
             return Err(MachineError::new(BUSY));
         }
-        let writer = Some(self.directory.begin_install().map_err(failed("snapshot"))?);
+        let began = Instant::now();
+        let writer = Some(self.directory.begin_install().map_err(not_stored(&*self.fetcher, began))?);
         let transfer = Arc::new(Mutex::new(Transfer { writer, installed: None }));
         incoming.transfer = Arc::downgrade(&transfer);
         Ok(Box::new(Sink {
             transfer,
+            began,
+            fetcher: self.fetcher.clone(),
             directory: self.directory.clone(),
             applied: self.applied.clone(),
             changing: self.changing.clone(),
@@ -419,6 +443,8 @@ impl SnapshotSource for DamagedSource {
 
 struct Sink {
     transfer: Arc<Mutex<Transfer>>,
+    began: Instant,
+    fetcher: Arc<dyn Fetch>,
     changing: Arc<Mutex<()>>,
     directory: Directory,
     applied: Arc<Mutex<Applied>>,
@@ -427,7 +453,8 @@ struct Sink {
 impl SnapshotSink for Sink {
     fn chunk(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
         let mut transfer = self.transfer.lock();
-        transfer.writer.as_mut().ok_or_else(|| MachineError::new(BUSY))?.chunk(bytes).map_err(failed("snapshot"))
+        let writer = transfer.writer.as_mut().ok_or_else(|| MachineError::new(BUSY))?;
+        writer.chunk(bytes).map_err(not_stored(&*self.fetcher, self.began))
     }
 
     fn finish(self: Box<Self>) -> Result<(), MachineError> {

@@ -15,6 +15,7 @@ const PEOPLE: usize = 600;
 const MARKER: &str = "Marker-Of-The-Rotten-Page";
 /// A node cannot open its store without the schema.
 const IN_THE_SCHEMA: &str = "NAME 'telephoneNumber'";
+const NO_SPACE: &str = "no space for the copy";
 
 /// Flips a bit in every occurrence of `text` in the store of a stopped node.
 fn flip_bits(node: &Node, text: &str) {
@@ -103,7 +104,6 @@ fn a_store_on_its_own_disk_is_replaced_there() {
 
 #[test]
 fn a_repair_that_does_not_fit_on_the_disk_pauses_until_there_is_space() {
-    const NO_SPACE: &str = "no space for a second copy";
     let mut cluster = stopped_with_damage(ClusterOptions::default(), MARKER);
     let node = &mut cluster.nodes[2];
     let Some(disk) = move_store(node) else { return };
@@ -115,6 +115,30 @@ fn a_repair_that_does_not_fit_on_the_disk_pauses_until_there_is_space() {
     assert!(!node.output().contains("restore a backup"), "{}", node.output());
     disk.free();
     is_repaired(cluster, PEOPLE);
+}
+
+#[test]
+fn a_snapshot_that_does_not_fit_on_the_disk_is_refused_for_a_while() {
+    let extra = "[raft]\nretain_log = \"1MiB\"\ncheckpoint_s = 1\n".to_owned();
+    let mut cluster = loaded(ClusterOptions { extra, ..ClusterOptions::default() }, &people(PEOPLE));
+    cluster.nodes[0].admin_ok(&["config", "set", "history.mib", "1"]);
+    cluster.equal_dumps();
+    let applied = status_field(&cluster.nodes[2], "applied");
+    cluster.nodes[2].stop();
+    let Some(disk) = move_store(&cluster.nodes[2]) else { return };
+    let mut client = Client::admin(cluster.nodes[0].ldap).unwrap();
+    let large = "x".repeat(1 << 20);
+    wait_until("the log is purged", || {
+        client.modify(&dn("u1"), &[(Replace, "userPKCS12", &[&large])]).unwrap().ok();
+        cluster.nodes[..2].iter().all(|node| status_field(node, "purged") > applied + 5)
+    });
+    disk.fill();
+    let node = &mut cluster.nodes[2];
+    node.start();
+    eventually(node, |node| node.output().contains(NO_SPACE) && node.output().contains("no space for the last"));
+    disk.free();
+    eventually(node, |node| node.output().contains("snapshot received"));
+    stop_equal(&mut cluster.nodes);
 }
 
 #[test]
