@@ -342,8 +342,7 @@ fn clean_up(config: &Config) -> Result<(), RunError> {
     if is_cut_off.map_err(|source| RunError::Parts { data: config.data.clone(), source })? {
         return Err(data_dir::RestoreCutOff(config.data.clone()).into());
     }
-    let (recovering, replacement) =
-        (config.data.join(data_dir::RECOVERING), data_dir::replacement_folder(&config.data));
+    let [recovering, replacement] = [data_dir::RECOVERING, data_dir::REPLACEMENT].map(|name| config.data.join(name));
     for folder in [config.load_folder(), config.index_folder(), recovering, replacement] {
         if let Err(error) = work_folder::remove(&folder) {
             tracing::warn!(%error, "{} could not be removed", folder.display());

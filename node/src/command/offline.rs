@@ -11,6 +11,8 @@ use bindery_raft::{Loss, MachineError, StartError, SystemRandomness, apply_whole
 use bindery_store::BLOCK_BYTES;
 
 use crate::config::Config;
+use crate::host::disk;
+use crate::replica::data_dir::REPLACEMENT;
 use crate::replica::label::{self, LabelError};
 use crate::replica::machine::{DirectoryMachine, Fetch, Sources};
 use crate::replica::options::raft_options;
@@ -59,9 +61,8 @@ impl Fetch for NoPeers {
 pub fn copy_folder(from: &Path, to: &Path) -> io::Result<u64> {
     std::fs::create_dir(to)?;
     let mut unreadable = 0;
-    for entry in std::fs::read_dir(from)? {
-        let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+    for from in disk::contents(from)?.into_iter().filter(|path| !path.ends_with(REPLACEMENT)) {
+        let to = to.join(from.file_name().unwrap_or_default());
         if from.is_dir() {
             unreadable += copy_folder(&from, &to)?;
         } else if from.is_file() {
@@ -97,6 +98,18 @@ fn copy(read_at: impl Fn(&mut [u8], u64) -> io::Result<()>, length: u64, target:
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Only root may read lost+found, and a replacement can be as large as the store.
+    #[test]
+    fn a_copy_omits_what_is_no_part_of_the_data() {
+        let data = tempfile::tempdir().unwrap();
+        for folder in ["store/lost+found", REPLACEMENT, "store/other"] {
+            std::fs::create_dir_all(data.path().join(folder)).unwrap();
+        }
+        let copy = data.path().join("copy");
+        copy_folder(&data.path().join("store"), &copy).unwrap();
+        assert!(copy.join("other").is_dir() && std::fs::read_dir(copy).unwrap().count() == 1);
+    }
 
     #[test]
     fn a_bad_sector_costs_only_its_block() {

@@ -15,7 +15,7 @@ use super::serve::ServeArgs;
 use super::support::print_error;
 use crate::config::Config;
 use crate::error::AnyError;
-use crate::host::disk::{is_mount_point, sync_folder};
+use crate::host::disk::{contents, is_mount_point, sync_folder};
 use crate::host::{lock, work_folder};
 use crate::replica::data_dir::{PARTS, check_link, restore_marker, restore_was_interrupted};
 use crate::replica::label;
@@ -137,12 +137,6 @@ fn first_used(data: &Path) -> std::io::Result<Option<PathBuf>> {
         }
     }
     Ok(None)
-}
-
-/// Lists a folder. A freshly formatted file system has lost+found, but counts as empty.
-fn contents(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
-    let paths = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
-    paths.filter(|path| !path.as_ref().is_ok_and(|path| path.ends_with("lost+found"))).collect()
 }
 
 /// Removes the marker, once the folders beside it are durably complete or gone.

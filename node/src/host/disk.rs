@@ -1,12 +1,18 @@
 //! Measures disk usage and free space, and syncs folders.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags};
 
 /// Makes the names in `folder` durable.
 pub fn sync_folder(folder: &Path) -> std::io::Result<()> {
     std::fs::File::open(folder)?.sync_all()
+}
+
+/// Lists a folder. A freshly formatted file system has lost+found, but counts as empty.
+pub fn contents(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let paths = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
+    paths.filter(|path| !path.as_ref().is_ok_and(|path| path.ends_with("lost+found"))).collect()
 }
 
 /// Returns whether a file system is mounted at `path`. Kernels before 5.8 do not tell.

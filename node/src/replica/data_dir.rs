@@ -14,6 +14,9 @@ pub const PARTS: [&str; 2] = ["raft", "store"];
 pub const RECOVERING: &str = "recovering";
 pub const RECOVERED: &str = "recovered";
 pub const BEFORE_RECOVERY: &str = "before-recovery";
+/// The folder in which a node builds the successor of a store that it cannot open. It lies within
+/// `store`, because a file cannot be renamed to another disk.
+pub const REPLACEMENT: &str = "store/replacement";
 
 /// Creates the [`PARTS`] durably. A sync of the log would be in vain if a power failure could
 /// remove its folder.
@@ -30,20 +33,14 @@ pub fn store_file(data: &Path) -> PathBuf {
     data.join("store/store")
 }
 
-/// Returns the folder in which a node builds the successor of a store that it cannot open. It lies
-/// within `store`, because a file cannot be renamed to another disk.
-pub fn replacement_folder(data: &Path) -> PathBuf {
-    data.join("store/replacement")
-}
-
-/// Measures the disks of the [`PARTS`], each of which may have its own.
+/// Measures the disk of `data`, which holds temporary files, and those of the [`PARTS`].
 pub fn disks(data: &Path) -> impl Iterator<Item = DiskSpace> {
-    PARTS.into_iter().filter_map(|part| disk_of(data, part))
+    PARTS.into_iter().filter_map(|part| disk::space(&data.join(part))).chain(disk::space(data))
 }
 
-/// Measures the disk that holds `part`, or that will hold it once it has been created.
-pub fn disk_of(data: &Path, part: &str) -> Option<DiskSpace> {
-    disk::space(&data.join(part)).or_else(|| disk::space(data))
+/// Measures the disk that holds the store, or that will hold it once it has been created.
+pub fn store_disk(data: &Path) -> Option<DiskSpace> {
+    disk::space(&data.join("store")).or_else(|| disk::space(data))
 }
 
 /// Returns the disk with the smallest share of free space, which is what the warnings are about.

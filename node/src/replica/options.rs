@@ -17,7 +17,7 @@ pub fn directory_options(config: &Config) -> DirectoryOptions {
             arena_bytes: config.budget.arena_bytes as usize,
             allocator: config.allocator,
             trickle: config.trickle,
-            deferred_bytes: disk::deferred_bytes(data_dir::disk_of(&config.data, "store")),
+            deferred_bytes: disk::deferred_bytes(data_dir::store_disk(&config.data)),
         },
         install_arena_bytes: config.budget.install_arena_bytes() as usize,
         index_changes_bytes: config.budget.index_changes_bytes() as usize,

@@ -101,7 +101,7 @@ pub async fn replace_store(
     fetcher: Arc<Fetcher>,
 ) -> Result<(), AnyError> {
     let purged = bindery_raft::log_origin(raft, &SystemRandomness).await?;
-    let (work, folder) = (data_dir::replacement_folder(&config.data), config.data.join("store"));
+    let (work, folder) = (config.data.join(data_dir::REPLACEMENT), config.data.join("store"));
     let replace = move || {
         let fetched = Directory::open(Arc::new(OsFiles), &work, options)?;
         fetcher.fetch(&fetched, purged, Sources::Any(&[]))?;
