@@ -119,6 +119,12 @@ impl Accounts {
         self.rehashes.clone().try_acquire_owned().ok()
     }
 
+    /// Waits for the hashes that this node is replacing. A password change deletes the hash that it
+    /// has verified, and usually follows the very login that has begun to replace it.
+    pub async fn outlast_rehashes(&self) {
+        drop(self.rehashes.acquire_many(REHASHES_MAX as u32).await);
+    }
+
     /// Returns the time for lockouts and password expiry. This is the local time, corrected if it
     /// disagrees with the other nodes.
     pub fn now_us(&self) -> i64 {

@@ -173,6 +173,18 @@ fn u135_fast_hashes_are_reported_and_a_login_can_replace_them() {
     assert!(!dump.contains("pwdHistory") && !dump.contains("pwdReset"), "{dump}");
 }
 
+#[test]
+fn a_password_change_does_not_lose_to_the_rehash_of_its_own_login() {
+    let cluster = loaded(single(), &people(3));
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "password.rehash", "on"]);
+    for uid in ["u0", "u1", "u2"] {
+        let change = [(Delete, "userPassword", &["secret"][..]), (Add, "userPassword", &["another secret"])];
+        login(node, uid).modify(&dn(uid), &change).unwrap().ok();
+        assert_eq!(["secret", "another secret"].map(|password| bind(node, &dn(uid), password)), [49, 0]);
+    }
+}
+
 /// A restarted node knows as little about the earlier process as another node would.
 #[test]
 fn u138_an_unknown_name_takes_the_same_time_in_every_process() {

@@ -88,7 +88,8 @@ async fn password_modify(
     connection.link.check_password(connection.server.insecure)?;
     let request =
         PasswordModifyRequest::decode(value).map_err(|error| Answer::protocol(format!("password modify: {error}")))?;
-    // A login may merely have rehashed the old password, so one lost race deserves another try.
+    Box::pin(connection.server.accounts.outlast_rehashes()).await;
+    // Another node may merely have rehashed the old password, so one lost race deserves a retry.
     for _ in 0..2 {
         let answer = change_password(connection, id, &request, controls).await?;
         if answer.code() != ResultCode::NO_SUCH_ATTRIBUTE {

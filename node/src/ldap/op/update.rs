@@ -44,7 +44,11 @@ impl Update<'_> {
             Some(_) => connection.has_confirmed_account() && connection.require_active_now().is_err(),
             None => connection.must_confirm_account(),
         };
-        if confirms || self.judges_password(connection) {
+        let judges_password = self.judges_password(connection);
+        if judges_password && matches!(self, Update::Modify(_)) {
+            Box::pin(connection.server.accounts.outlast_rehashes()).await;
+        }
+        if confirms || judges_password {
             connection.catch_up().await?;
             return self.attempt(connection, controls).await;
         }
