@@ -10,7 +10,7 @@ use bindery_tests::support::{
     wait_until, with_tls,
 };
 use bindery_wire::oid::{control, extended};
-use bindery_wire::request::ChangeOperation::Add;
+use bindery_wire::request::ChangeOperation::{Add, Delete};
 
 use crate::logins::change_password;
 use crate::support::{PATIENCE, admin, as_user, full_cluster, replace, set, set_rules, socket_url, values};
@@ -66,6 +66,10 @@ fn another_server_verifies_sasl_passwords_and_its_absence_is_no_wrong_password()
     remote.wait_ready(PATIENCE);
     assert_eq!(bind(node, "far", "secret"), 0);
     assert!(!health().contains("pass-through"));
+
+    let change = [(Delete, "userPassword", &["secret"][..]), (Add, "userPassword", &["a local secret"])];
+    login(node, "far").modify(&dn("far"), &change).unwrap().ok();
+    assert_eq!([bind(node, "far", "secret"), bind(node, "far", "a local secret")], [49, 0]);
 }
 
 #[test]

@@ -350,6 +350,10 @@ async fn stored_old(
             matching.push(value.clone());
         }
     }
+    if matching.is_empty() && connection.identity != Identity::Admin {
+        // Another server has verified it.
+        matching.extend(target.passwords.iter().filter(|value| password::remote_name(value).is_some()).cloned());
+    }
     if matching.is_empty() { Err(no_such_password().into()) } else { Ok(matching) }
 }
 
