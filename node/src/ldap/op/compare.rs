@@ -21,9 +21,9 @@ async fn run(
     request: &CompareRequest<'_>,
     controls: &RequestControls,
 ) -> Result<bool, Answer> {
-    require_here(connection, request.dn, controls)?;
     let dn = dn_text(request.dn)?;
     let view = connection.view(controls).await?;
+    require_here(connection, request.dn, controls)?;
     require_assertion(connection, &view, &dn, controls)?;
     let assertion = &request.assertion;
     let description = description_text(assertion.attribute);
