@@ -4,8 +4,8 @@
 
 use std::time::Instant;
 
-use bindery_directory::Identity;
 use bindery_directory::command::{Add, COMMAND_BYTES_MAX, Command, ENTRIES_MAX, Operation};
+use bindery_directory::{Identity, Vacated};
 use bindery_model::dn::Dn;
 use bindery_model::schema::Schema;
 use prost::Message;
@@ -102,6 +102,11 @@ impl Transaction {
     /// The memory stays reserved until the result is dropped.
     pub fn end(self) -> Result<Updates, Failure> {
         self.state
+    }
+
+    /// Returns the name that the updates so far have renamed or deleted last.
+    pub fn vacated(&self) -> Option<Vacated> {
+        self.state.as_ref().ok()?.commands.iter().rev().find_map(|(_, command)| Vacated::by(command))
     }
 
     /// Follows the entry `dn` back through the updates so far.

@@ -10,6 +10,7 @@ use super::{admin_entry, password};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
+use crate::ldap::transaction::Transaction;
 
 /// Builds the command that changes an entry's attributes.
 pub async fn modify(
@@ -57,7 +58,10 @@ pub async fn modify(
             return admin_entry::prepare_modify(view, &connection.identity, request, controls);
         }
     }
-    let is_repeated = connection.vacated.as_ref().is_some_and(|name| name.is_repeated_by(view, &request));
+    let open = connection.transaction.as_deref().filter(|_| controls.rare().transaction.is_some());
+    let queued = open.and_then(Transaction::vacated);
+    let is_repeated =
+        queued.as_ref().or(connection.vacated.as_deref()).is_some_and(|name| name.is_repeated_by(view, &request));
     let touched = (request.changes.is_empty() && connection.identity != Identity::Admin).then(|| request.dn.clone());
     let mut command = modify::prepare_with(view, &connection.identity, request, controls.leniency())?;
     // Apply checks the right for each change, so without any it would let every reader become the

@@ -56,6 +56,7 @@ pub(super) async fn end(connection: &mut Connection, value: Option<&[u8]>) -> Re
 
 /// Returns the message ids and the encoded response controls of the updates that have any.
 async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i32, Vec<u8>)>, Failure> {
+    let vacated = open.vacated().map(Box::new);
     let collected = open.end()?;
     if !collected.proxied.is_empty() || connection.must_confirm_account() {
         let view = connection.catch_up().await.map_err(|answer| (None, answer))?;
@@ -70,6 +71,7 @@ async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i
         Reply::Done(done) => done,
         Reply::Refused { error, entry } => return Err((entry.and_then(id_of), error.into())),
     };
+    connection.vacated = vacated.or(connection.vacated.take());
     settle(connection, index, done.repair).await;
     let view = connection.latest();
     let controls = done.reads.chunk_by(|a, b| a.update == b.update).filter_map(|reads| {
