@@ -13,9 +13,10 @@ use bindery_tests::faulty_file::Rng;
 use bindery_tests::process::{SUFFIX, stop_equal};
 use bindery_tests::support::{dn, eventually, found, load, loaded, login, people, single};
 use bindery_tests::transaction::{transaction, transaction_with};
+use bindery_wire::control::persistent_search::PersistentSearch;
 use bindery_wire::extended::{PasswordModifyRequest, decode_transaction_end_response};
 use bindery_wire::oid::{control, extended};
-use bindery_wire::request::ChangeOperation::{Add, Increment};
+use bindery_wire::request::ChangeOperation::{Add, Delete, Increment};
 
 use crate::logins::change_password;
 use crate::support::{PATIENCE, Site, admin, as_user, replace, set, set_rules, values};
@@ -158,6 +159,42 @@ fn a_proxy_must_still_have_its_right_at_the_commit() {
     }
     replace(&mut root, &user, "authzFrom", &[&proxy]).unwrap().ok();
     change("deleted", &|| admin(node).delete(&user)).is(50);
+}
+
+#[test]
+fn a_client_may_update_a_group_itself_after_a_rename_in_a_transaction() {
+    let group = format!("cn=staff,{SUFFIX}");
+    let cluster =
+        loaded(single(), &format!("{}dn: {group}\nobjectClass: groupOfNames\nmember: {}\n", people(1), dn("u0")));
+    let mut client = admin(&cluster.nodes[0]);
+    let rename =
+        |client: &mut Client, old, new| client.modify_dn(&dn(old), &format!("uid={new}"), true, None).map(drop);
+    let follow = |client: &mut Client, old, new| {
+        client.modify(&group, &[(Delete, "member", &[&dn(old)]), (Add, "member", &[&dn(new)])])
+    };
+    transaction(&mut client, true, |client| rename(client, "u0", "a").and(follow(client, "u0", "a")).map(drop))
+        .unwrap()
+        .ok();
+    transaction(&mut client, true, |client| rename(client, "a", "b")).unwrap().ok();
+    follow(&mut client, "a", "b").unwrap().ok();
+    assert_eq!(values(&mut client, &group, "member"), [dn("b")]);
+}
+
+#[test]
+fn a_persistent_search_ends_when_its_proxy_loses_the_right() {
+    let cluster = loaded(single(), &people(2));
+    let (node, proxy, user) = (&cluster.nodes[0], dn("u0"), dn("u1"));
+    set(node, "authz.policy", "to");
+    replace(&mut admin(node), &proxy, "authzTo", &[&user]).unwrap().ok();
+    let wanted = PersistentSearch { change_types: 15, changes_only: true, return_entry_changes: false };
+    let controls = [as_user(&format!("dn:{user}")), Asked::new(control::PERSISTENT_SEARCH, |out| wanted.write(out))];
+    let mut client = login(node, "u0");
+    let id = client.with(&controls, |client| client.send_search(&search(&user, "(uid=*)").base_only()));
+    // The node has checked the right again by then, and must not have ended the search.
+    std::thread::sleep(Duration::from_millis(2_500));
+    assert_eq!(client.who_am_i().unwrap(), format!("dn:{proxy}"));
+    replace(&mut admin(node), &proxy, "authzTo", &[]).unwrap().ok();
+    client.receive_found(id).unwrap().outcome.is(123);
 }
 
 /// Sends transactions of two adds and an increment until `stop`. Every other one ends with an

@@ -15,6 +15,7 @@ use bindery_wire::tag::ResponseTag;
 
 use super::notify::{self, Cookie};
 use super::parents_first::ParentsFirst;
+use super::proxied;
 use super::query::{Query, Slice, Sliced, write_item};
 use super::replica_csn::CsnRange;
 use crate::ldap::connection::Connection;
@@ -70,6 +71,8 @@ pub struct Follower {
     cookie_sent: Instant,
     /// The identity of a search with proxied authorization.
     acts_as: Option<Identity>,
+    /// When the client was last found to have the right to that.
+    authorized: Instant,
 }
 
 impl Follower {
@@ -128,6 +131,7 @@ impl Follower {
             may_pause: false,
             cookie_sent: Instant::now(),
             acts_as: connection.is_proxy().then(|| connection.identity.clone()),
+            authorized: Instant::now(),
         }))
     }
 
@@ -137,6 +141,20 @@ impl Follower {
         if self.stage != Stage::Persist {
             self.query.account(connection, answer);
         }
+    }
+
+    /// Assumes the identity of the search, if the client still may. A permission can be a whole
+    /// search, so it is not checked for every change.
+    fn assume_identity(&mut self, connection: &mut Connection) -> Result<(), Answer> {
+        let Some(other) = &self.acts_as else { return Ok(()) };
+        connection.act_as_itself();
+        // The identity that a SASL login has chosen is the connection's own.
+        if *other != connection.identity && self.authorized.elapsed() >= limits::FOLLOW_TICK {
+            proxied::require_right(connection, &connection.latest(), other)?;
+            self.authorized = Instant::now();
+        }
+        connection.act_as(other.clone());
+        Ok(())
     }
 
     fn step(&mut self, connection: &mut Connection) -> Result<Slice, Answer> {
@@ -333,10 +351,7 @@ impl Sliced for Follower {
     }
 
     fn slice(&mut self, connection: &mut Connection) -> Slice {
-        if let Some(other) = &self.acts_as {
-            connection.act_as(other.clone());
-        }
-        let slice = self.step(connection).unwrap_or_else(|answer| {
+        let slice = self.assume_identity(connection).and_then(|()| self.step(connection)).unwrap_or_else(|answer| {
             self.fail(connection, &answer);
             Slice::Done
         });

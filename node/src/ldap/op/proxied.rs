@@ -38,18 +38,18 @@ pub(super) async fn confirm(
     others: &[(i32, Identity)],
 ) -> Result<(), Failure> {
     for (id, other) in others {
-        // The rules cannot be tested on an account that has been deleted.
-        let active = view.require_active(other, || connection.server.accounts.now_us());
-        if !active
-            .and_then(|_| view.may_act_as(connection.bound_as(), other))
-            .map_err(|error| (Some(*id), error.into()))?
-        {
-            return Err((Some(*id), denied()));
-        }
+        require_right(connection, view, other).map_err(|answer| (Some(*id), answer))?;
         // A permission may be a search.
         tokio::task::yield_now().await;
     }
     Ok(())
+}
+
+/// Fails unless the client may still act as `other`.
+pub(super) fn require_right(connection: &Connection, view: &ReadView, other: &Identity) -> Result<(), Answer> {
+    // The rules cannot be tested on an account that has been deleted.
+    view.require_active(other, || connection.server.accounts.now_us())?;
+    if view.may_act_as(connection.bound_as(), other)? { Ok(()) } else { Err(denied()) }
 }
 
 /// Tells nothing about the other identity, not even whether it exists.
