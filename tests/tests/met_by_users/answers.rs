@@ -313,3 +313,24 @@ fn u92_certificates_are_found_by_serial_number_and_issuer() {
         client.compare(&dn("u0"), name, assertion).unwrap().is(if matches { 6 } else { 5 });
     }
 }
+
+#[test]
+fn an_assertion_is_about_the_base_after_aliases_and_referrals() {
+    let (alias, away) = (format!("cn=alias,{SUFFIX}"), format!("o=away,{SUFFIX}"));
+    let ldif = format!(
+        "{}dn: {alias}\nobjectClass: alias\nobjectClass: extensibleObject\naliasedObjectName: {}\n\n\
+         dn: {away}\nobjectClass: referral\nobjectClass: extensibleObject\nref: ldap://example.org/o=away\n",
+        people(1),
+        dn("u0")
+    );
+    let cluster = loaded(single(), &ldif);
+    let url = format!("ldap://{}", cluster.nodes[0].ldap);
+    let code = |base: &str, aliases: &str, assertion: &str| {
+        let mut search = Command::new("ldapsearch");
+        search.args(["-x", "-H", &url, "-D", ADMIN_DN, "-w", ADMIN_PASSWORD, "-s", "base", "-b", base, "-a", aliases]);
+        search.args(["-e", &format!("assert={assertion}")]).output().unwrap().status.code().unwrap()
+    };
+    assert_eq!([code(&alias, "find", "(sn=u0)"), code(&alias, "find", "(!(sn=u0))")], [0, 122]);
+    assert_eq!(code(&alias, "never", "(sn=u0)"), 122);
+    assert_eq!([code(&away, "never", "(sn=x)"), code(&format!("cn=x,{away}"), "never", "(sn=x)")], [10, 10]);
+}

@@ -2,6 +2,8 @@
 
 use super::candidate::{Candidate, LOOKS_AT_ONCE, too_costly};
 use super::emit::SearchItem;
+use super::prepare::Base;
+use super::request::SearchRequest;
 use super::root_dse::ServerAttributes;
 use super::selection::Selection;
 use crate::access::{Identity, Table};
@@ -56,6 +58,19 @@ impl ReadView {
             self.groups(&asker).as_ref(),
         );
         require_true(outcome?)
+    }
+
+    /// Returns the name of the entry that the assertion of a search is about. That is its base,
+    /// once aliases have been followed. There is none if the search ends in a referral.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn asserted_base(&self, request: &SearchRequest<'_>, identity: &Identity) -> Result<Option<String>, OpError> {
+        Ok(match self.base(request, &self.asker(identity)) {
+            Ok(Base::Referral(_)) => None,
+            Ok(Base::Entry { id, .. }) if request.aliases.base => self.dn_of(id)?,
+            _ => Some(request.base.to_owned()),
+        })
     }
 
     /// Returns an assertion that holds for the entry `name` alone, whatever it is called later.

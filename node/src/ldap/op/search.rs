@@ -73,7 +73,6 @@ pub async fn start(
     selection.resize_with(request.attributes.len(), Vec::new);
     request.attributes.iter().zip(&mut selection).for_each(|(given, copy)| given.clone_into(copy));
     let rare = controls.rare();
-    require_assertion(connection, &view, &base, controls)?;
     let (sorting, mut sorter) =
         if rare.follow.is_some() { (None, None) } else { Sorting::start(connection, &view, controls)? };
     let (mut page, mut resume_after, mut memo) = (None, None, PlanMemo::default());
@@ -134,6 +133,11 @@ pub async fn start(
         cost: SearchCost::default(),
     };
     let Some(follow) = &rare.follow else {
+        if rare.assertion.is_some()
+            && let Some(base) = view.asserted_base(&query.request(&[]), &connection.identity)?
+        {
+            require_assertion(connection, &view, &base, controls)?;
+        }
         let usability = rare.account_usability.then(|| {
             Box::new(Usability { identity: connection.identity.clone(), now_us: connection.server.accounts.now_us() })
         });
@@ -147,6 +151,7 @@ pub async fn start(
             None => Box::new(search),
         }));
     };
+    require_assertion(connection, &view, &query.base, controls)?;
     if page.is_some() || rare.needs_plain_search || connection.long_search.is_some() {
         return Err(Answer::unwilling(
             "a search that follows changes cannot be paged, sorted or dereferenced, nor have a very long filter",
