@@ -224,7 +224,10 @@ impl<'a> Presenter<'a> {
         let schema = &*self.view.config.schema;
         rights.restrict(&mut computed, Rights::READ, schema);
         for attribute in computed.attributes.iter_mut().filter(|own| self.selection.selects(&own.description, schema)) {
-            attribute.values.retain(|value| self.selection.selects_value(&attribute.description, value, schema));
+            // As for stored attributes, the matched values control does not hide types.
+            attribute
+                .values
+                .retain(|value| types_only || self.selection.selects_value(&attribute.description, value, schema));
             if let Some(name) = attribute.description.to_text(schema).filter(|_| !attribute.values.is_empty()) {
                 let known = schema.attribute_by_id(attribute.description.id);
                 for value in &mut attribute.values {
