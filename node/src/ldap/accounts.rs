@@ -119,8 +119,8 @@ impl Accounts {
         self.rehashes.clone().try_acquire_owned().ok()
     }
 
-    /// Waits for the hashes that this node is replacing. A password change deletes the hash that it
-    /// has verified, and usually follows the very login that has begun to replace it.
+    /// Waits for the hashes that this node is replacing. A password change deletes the hash that
+    /// it has verified, and usually follows the very login that has begun to replace it.
     pub async fn outlast_rehashes(&self) {
         drop(self.rehashes.acquire_many(REHASHES_MAX as u32).await);
     }

@@ -117,6 +117,31 @@ fn a_paged_search_does_not_inherit_what_an_earlier_run_has_left_on_a_connection(
     }
 }
 
+#[test]
+fn a_cookie_reveals_nothing_about_hidden_values() {
+    let entry = |at| {
+        format!(
+            "dn: {}\nobjectClass: inetOrgPerson\ncn: x\nsn: {at:05}\nmail: m{at}@example.com\n\n",
+            dn(&format!("p{at}"))
+        )
+    };
+    let cluster = loaded(single(), &(people(1) + &(0..2_000).map(entry).collect::<String>()));
+    let node = &cluster.nodes[0];
+    set_rules(node, "access to filter=(sn=00127) by * none\naccess to attrs=mail by * none\naccess to * by * read");
+    let mut client = login(node, "u0");
+    // The first stretch of the index ends with the hidden entry.
+    let page = search(SUFFIX, "(objectClass=person)").page(127, b"");
+    let cookie = client.with(&[sorted_by(&["sn"])], |client| client.search(&page)).ok().cookie.unwrap();
+    let cookie = String::from_utf8_lossy(&cookie);
+    assert!(cookie.contains("00126") && !cookie.contains("00127"), "{cookie:?}");
+
+    let [right, wrong] = ["m5", "other"].map(|guess| {
+        let page = search(SUFFIX, &format!("(|(uid=p1)(uid=p9)(mail={guess}@example.com))")).page(1, b"");
+        client.search(&page).unwrap().ok().cookie.unwrap()[..8].to_vec()
+    });
+    assert_eq!(right, wrong);
+}
+
 fn check(clients: &mut [Client], rng: &mut Rng, filter: &str, keys: &[&str]) {
     let (query, sort) = (search(SUFFIX, filter), [sorted_by(keys)]);
     let plain = clients[0].search(&query).unwrap().ok();

@@ -1,7 +1,7 @@
 //! Paged results (RFC 2696). A cookie holds all that a search needs to continue, on any node.
 
-use bindery_directory::Identity;
 use bindery_directory::access::{Limit, Limits};
+use bindery_directory::{Identity, SearchItem};
 use bindery_model::filter::Filter;
 use bindery_wire::request::SearchRequest;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128_with_seed};
@@ -20,6 +20,9 @@ pub(super) struct Page {
     /// A log index from the start of the search, or later. What a node keeps between pages is at
     /// least this new. A later run of the same search must not find it under its own cookie.
     since: u64,
+    /// The id of the last entry or reference sent. That of the last candidate would show whether
+    /// an index lists an entry for a value that the client may not search.
+    last_id: u64,
 }
 
 /// Where the previous page has ended.
@@ -43,6 +46,7 @@ impl Page {
             fingerprint: fingerprint(request, filter, identity, order.as_deref()),
             sent: None,
             since: index,
+            last_id: 0,
         };
         let Some((length, sorted)) = paged.cookie.split_last() else { return Ok((page, None)) };
         let (cookie, position) = match order {
@@ -81,26 +85,31 @@ impl Page {
         total.map(|total| total.saturating_sub(sent)).filter(|rest| sent == 0 || *rest == 0 || *rest != self.left)
     }
 
+    /// Notes a result that is being sent.
+    pub(super) fn note(&mut self, (SearchItem::Entry { id, .. } | SearchItem::Reference { id, .. }): &SearchItem<'_>) {
+        self.last_id = *id;
+    }
+
     /// Counts entries that have been sent.
     pub(super) fn count(&mut self, sent: u32) {
         self.left = self.left.saturating_sub(sent);
         self.sent = self.sent.map(|before| before.saturating_add(sent));
     }
 
-    /// Encodes the last entry id examined, the seal and, if tracked, the number of entries sent. A
-    /// sorted search appends its position, and the length of what precedes that. The cookie needs
-    /// no secret, because access is checked again for every entry.
+    /// Encodes the last id sent, the seal and, if tracked, the number of entries sent. A sorted
+    /// search appends its `position`, and the length of what precedes that. The cookie needs no
+    /// secret, because access is checked again for every entry.
     ///
     /// A sorted search has `since` in place of the id. Others append it only if the node `keeps`
     /// something that can go stale, because older versions reject such a cookie.
-    pub(super) fn cookie(&self, resume: &Resume<'_>, keeps: bool) -> Vec<u8> {
-        let after = if let Resume::Id(id) = resume { *id } else { self.since };
-        let mut cookie = [&after.to_be_bytes()[..], &self.seal()].concat();
+    pub(super) fn cookie(&self, position: Option<&[u8]>, keeps: bool) -> Vec<u8> {
+        let first = if position.is_some() { self.since } else { self.last_id };
+        let mut cookie = [&first.to_be_bytes()[..], &self.seal()].concat();
         cookie.extend(self.sent.iter().flat_map(|sent| sent.to_be_bytes()));
-        match resume {
-            Resume::Id(_) if keeps => [&cookie, &self.since.to_be_bytes()[..]].concat(),
-            Resume::Id(_) => cookie,
-            Resume::Sorted(position) => [&cookie, *position, &[cookie.len() as u8]].concat(),
+        match position {
+            Some(position) => [&cookie, position, &[cookie.len() as u8]].concat(),
+            None if keeps => [&cookie, &self.since.to_be_bytes()[..]].concat(),
+            None => cookie,
         }
     }
 

@@ -204,9 +204,9 @@ impl Sliced for RunningSearch {
                 let cookie = self.page.is_some().then(Vec::new);
                 self.finish(connection, &Answer::success(), cookie)
             }
-            Ok(SearchOutcome::Page { next }) => {
-                let resume = self.query.sorter.as_ref().map_or(Resume::Id(next), |own| Resume::Sorted(own.position()));
-                let cookie = self.page.as_ref().map(|page| page.cookie(&resume, self.query.memo.can_go_stale()));
+            Ok(SearchOutcome::Page { .. }) => {
+                let position = self.query.sorter.as_ref().map(|own| own.position());
+                let cookie = self.page.as_ref().map(|page| page.cookie(position, self.query.memo.can_go_stale()));
                 if let Some((cookie, sorter)) = cookie.clone().zip(self.query.sorter.take()) {
                     connection.server.held.park(connection.number(), cookie, sorter);
                 }
@@ -249,6 +249,9 @@ impl RunningSearch {
         let page_size = self.page.as_ref().map(|page| page.left);
         let view = self.view.get_or_insert_with(|| connection.latest());
         let outcome = self.query.run(connection, view, began, page_size, |output, request, item| {
+            if let Some(page) = &mut self.page {
+                page.note(item);
+            }
             entry_controls::write(output, (message_id, request), item, view, self.usability.as_deref());
         });
         let sent = u32::try_from(self.query.cost.entries - before).unwrap_or(u32::MAX);

@@ -60,6 +60,8 @@ pub struct Sorter {
     order: Order,
     /// Every key that is not larger than this in its leading bytes has been dealt with.
     after: Vec<u8>,
+    /// The last key sent. Unlike `after`, it is never a value from an index, which may be hidden.
+    sent: Vec<u8>,
     keys: Keys,
     stage: Stage,
     /// The size of the next stretch of the index, or 0 if none is used. `None` before the first.
@@ -163,6 +165,7 @@ impl Sorter {
         Ok(Sorter {
             order: Order::new(keys, schema)?,
             after: Vec::new(),
+            sent: Vec::new(),
             keys: Keys {
                 set: BTreeSet::new(),
                 bytes: 0,
@@ -183,7 +186,7 @@ impl Sorter {
 
     /// Makes a new sorter continue at the [`Self::position`] of another.
     pub fn resume(&mut self, position: &[u8]) {
-        (self.after, self.sends_references) = (position.to_vec(), false);
+        (self.after, self.sent, self.sends_references) = (position.to_vec(), position.to_vec(), false);
     }
 
     /// Returns the memory that `reserve` has granted.
@@ -196,9 +199,9 @@ impl Sorter {
         self.matches
     }
 
-    /// Returns how far the search has got.
+    /// Returns how far the search has got. The client may see this.
     pub fn position(&self) -> &[u8] {
-        &self.after
+        &self.sent
     }
 
     /// Makes a new sorter send only a window of the result.
@@ -450,6 +453,7 @@ impl Sorter {
         };
         if let Some(last) = std::iter::from_fn(|| self.keys.pop()).take(done).last() {
             self.after = last.into();
+            self.sent.clone_from(&self.after);
         }
         if let Some(list) = &mut self.list {
             list.left -= done as u64;
