@@ -215,6 +215,27 @@ fn a_record_without_a_uuid_does_not_take_an_entry_that_is_renamed() {
 }
 
 #[test]
+fn a_mirror_keeps_the_hash_of_a_renamed_account_and_stores_nothing_computed() {
+    let export = |uid: &str| {
+        format!(
+            "{TOP}dn: {}\nobjectClass: inetOrgPerson\ncn: x\nsn: x\nuserPassword: a clear secret\n\
+             entryUUID: 00000000-0000-4000-8000-000000000001\ncollectiveAttributeSubentries: cn=gone,{SUFFIX}\n",
+            dn(uid)
+        )
+    };
+    let cluster = loaded(single(), &export("old"));
+    let node = &cluster.nodes[0];
+    let hash = |uid| {
+        let dump = node.admin_ok(&["dump", "--base", &dn(uid)]);
+        assert!(!dump.contains("collective"), "{dump}");
+        dump.replace("\n ", "").lines().find(|line| line.starts_with("userPassword")).unwrap().to_owned()
+    };
+    let before = hash("old");
+    succeeds(&mirror(node, &export("new"), &[]), "1 renamed");
+    assert_eq!(hash("new"), before);
+}
+
+#[test]
 fn u45_a_load_names_the_suffixes_that_it_left_empty() {
     let cluster = bindery_tests::process::ProcessCluster::start(single());
     cluster.nodes[0].admin_ok(&["suffix", "add", "o=second"]);

@@ -98,7 +98,7 @@ impl<'a> Interpreter<'a> {
         has_merged
     }
 
-    /// Returns the attribute lines of an entry or an add, without memberOf.
+    /// Returns the attribute lines of an entry or an add, without the computed attributes.
     pub fn lines<'r>(&self, record: Record<'r>) -> Result<Lines<'r>, Fault> {
         let Record { line: first_line, mut dn, content } = record;
         let mut lines = match content {
@@ -119,6 +119,7 @@ impl<'a> Interpreter<'a> {
         if lines.len() < given {
             Counters::add(&self.counters.member_of_dropped, 1);
         }
+        lines.retain(|line| !names(line.description, COLLECTIVE_SUBENTRIES));
         if let Some(rebase) = self.rebase {
             rebase.apply(&mut dn, &mut lines, &self.schema);
         }
@@ -278,6 +279,8 @@ impl From<LdifError> for Fault {
 }
 
 const USER_PASSWORD: [&str; 2] = ["userPassword", "2.5.4.35"];
+/// Computed too, and part of what `ldapsearch +` exports.
+const COLLECTIVE_SUBENTRIES: [&str; 2] = ["collectiveAttributeSubentries", "2.5.18.12"];
 const MEMBER_OF: [&str; 2] = ["memberOf", "1.2.840.113556.1.2.102"];
 
 /// Returns whether `description` matches one of `spellings`, ignoring attribute options. The

@@ -4,8 +4,8 @@
 use std::io::BufRead;
 
 use bindery_directory::bulk::{Problem as Faulty, SortSpace};
-use bindery_directory::command::ExistingMode;
-use bindery_directory::{DirectoryError, Incoming, Placed, yield_cpu};
+use bindery_directory::command::{Add, ExistingMode};
+use bindery_directory::{DirectoryError, Incoming, Placed, ReadView, yield_cpu};
 use bindery_model::ldif::{RawRecord, Reader};
 use bindery_model::password;
 use bindery_proto::admin::LoadPhase;
@@ -130,7 +130,7 @@ impl Gatherer<'_> {
             return Ok(());
         }
         let parts = &self.job.shared.parts;
-        let stored = parts.directory.view().password_hashes_at(&add.dn)?;
+        let stored = stored_hashes(&parts.directory.view(), add)?;
         for hash in stored {
             self.job.require_client().map_err(Stopped)?;
             for (at, (attribute, value)) in clear.clone().into_iter().enumerate() {
@@ -180,6 +180,19 @@ impl Gatherer<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the password hashes of the entry that `add` stands for. As in the mirror itself, its
+/// UUID counts before its name, because the entry may have been renamed.
+fn stored_hashes(view: &ReadView, add: &Add) -> Result<Vec<Vec<u8>>, Stopped> {
+    let uuid = add.attributes.iter().find(|own| own.description.eq_ignore_ascii_case("entryUUID"));
+    if let Some(uuid) = uuid.and_then(|own| own.values.first())
+        && let Some(id) = view.find_holder("entryUUID", uuid, |_| true)?
+        && let Some(dn) = view.dn_of(id)?
+    {
+        return Ok(view.password_hashes_at(&dn)?);
+    }
+    Ok(view.password_hashes_at(&add.dn)?)
 }
 
 impl Job {
