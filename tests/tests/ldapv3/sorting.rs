@@ -135,9 +135,12 @@ fn a_cookie_reveals_nothing_about_hidden_values() {
     let cookie = String::from_utf8_lossy(&cookie);
     assert!(cookie.contains("00126") && !cookie.contains("00127"), "{cookie:?}");
 
+    // A right guess adds a candidate after the first entry, and with 17 the plan looks up groups.
+    let known: String = [1].into_iter().chain(10..25).map(|at| format!("(uid=p{at})")).collect();
     let [right, wrong] = ["m5", "other"].map(|guess| {
-        let page = search(SUFFIX, &format!("(|(uid=p1)(uid=p9)(mail={guess}@example.com))")).page(1, b"");
-        client.search(&page).unwrap().ok().cookie.unwrap()[..8].to_vec()
+        let filter = format!("(&(!(memberOf=cn=none))(|{known}(mail={guess}@example.com)))");
+        let cookie = client.search(&search(SUFFIX, &filter).page(1, b"")).unwrap().ok().cookie.unwrap();
+        (cookie[..8].to_vec(), cookie.len())
     });
     assert_eq!(right, wrong);
 }

@@ -27,6 +27,7 @@ use bindery_model::matching::MatchingRule;
 use bindery_model::schema::AttrId;
 use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Up to this many candidates are tested without a look at groups or subentries.
 const TESTED_RATHER_THAN_LISTED: u64 = 16;
@@ -103,11 +104,12 @@ impl ReadView {
             named: &known,
             adjust: None,
         };
-        let uses_groups = self
-            .config
-            .groups
-            .as_ref()
-            .is_some_and(|rules| rules.are_tested_by(resolved) || resolved.mentions(rules.member));
+        let tests_groups = self.config.groups.as_ref().is_some_and(|rules| rules.are_tested_by(resolved));
+        if let Some(memo) = memo.filter(|_| tests_groups) {
+            memo.tests_groups.store(true, Ordering::Relaxed);
+        }
+        let uses_groups =
+            tests_groups || self.config.groups.as_ref().is_some_and(|rules| resolved.mentions(rules.member));
         if !uses_groups && !self.provides(|id| resolved.mentions(id))? {
             return plan::choose(&planner, resolved);
         }

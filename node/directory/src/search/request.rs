@@ -12,6 +12,7 @@ use bindery_model::filter::{Filter, ResolvedFilter, WideFilter};
 use bindery_model::schema::Schema;
 use parking_lot::Mutex;
 use std::collections::btree_map::{BTreeMap, Entry};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 /// The parameters of a search.
@@ -170,6 +171,8 @@ impl From<SearchOutcome> for SearchSummary {
 pub struct PlanMemo {
     /// The members of the groups that the filter names.
     members: Mutex<BTreeMap<(Vec<u8>, Depth), Members>>,
+    /// The filter may fill `members`. Whether it does can depend on values that are hidden.
+    pub(super) tests_groups: AtomicBool,
     closures: Closures,
     /// With the id of the base. An entry can thus stay in scope after its alias has gone.
     aliases: Mutex<Option<(u64, AliasMemo)>>,
@@ -204,9 +207,10 @@ impl PlanMemo {
         self.long.get_or_insert_default();
     }
 
-    /// Returns whether the memo could hide an entry from a search that begins later.
+    /// Returns whether the memo could hide an entry from a search that begins later. The client
+    /// may learn the answer.
     pub fn can_go_stale(&mut self) -> bool {
-        !self.members.get_mut().is_empty() || self.aliases.get_mut().is_some() || self.long.is_some()
+        *self.tests_groups.get_mut() || self.aliases.get_mut().is_some() || self.long.is_some()
     }
 
     /// Drops the resolved filter, which takes far more memory than the rest.

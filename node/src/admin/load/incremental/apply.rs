@@ -60,16 +60,6 @@ enum Outcome {
     Failed(ProposeError),
 }
 
-impl Outcome {
-    /// Returns the error if the block may or may not be applied.
-    fn unknown(&self) -> Option<ProposeError> {
-        match self {
-            Outcome::Failed(error @ ProposeError::Unknown { .. }) => Some(error.clone()),
-            _ => None,
-        }
-    }
-}
-
 /// A completed proposal. It keeps the block for a retry.
 struct Proposed {
     block: Block,
@@ -202,13 +192,8 @@ impl Stage {
                 _ => again.push_back(proposed),
             }
         }
-        let mut unknown = again.iter().find_map(|proposed| proposed.outcome.unknown());
         for proposed in again {
-            match (self.settle_alone(proposed, &mut unknown).await, &unknown) {
-                // An earlier attempt may still be committed, so a summary could be wrong.
-                (Err(Halt::End(_)), Some(error)) => return Err(self.unknown(error)),
-                (settled, _) => settled?,
-            }
+            self.settle_alone(proposed).await?;
         }
         Ok(())
     }
@@ -248,8 +233,7 @@ impl Stage {
     ///
     /// With `continue_on_error`, skips a refused entry. The entries before and after it are
     /// proposed as separate blocks, so that this function evaluates no entry more than twice.
-    /// Sets `unknown` if an attempt has an unknown outcome.
-    async fn settle_alone(&self, proposed: Proposed, unknown: &mut Option<ProposeError>) -> Result<(), Halt> {
+    async fn settle_alone(&self, proposed: Proposed) -> Result<(), Halt> {
         let mut left = VecDeque::from([proposed.block]);
         self.refuse_unknown(&proposed.outcome)?;
         let mut failures = 0;
@@ -277,9 +261,7 @@ impl Stage {
                     left.push_front(before);
                 }
                 Outcome::Failed(error) => {
-                    let outcome = Outcome::Failed(error.clone());
-                    self.refuse_unknown(&outcome)?;
-                    *unknown = outcome.unknown().or(unknown.take());
+                    self.refuse_unknown(&Outcome::Failed(error.clone()))?;
                     failures += 1;
                     if failures > RETRIES {
                         return Err(Halt::End(End::stopped(error.to_string())));
@@ -295,15 +277,13 @@ impl Stage {
     /// Stops the load if the outcome is unknown and a retry would not be idempotent. A retry is
     /// safe if existing entries are skipped or replaced.
     fn refuse_unknown(&self, outcome: &Outcome) -> Result<(), Halt> {
-        match outcome.unknown() {
-            Some(error) if self.options.existing == ExistingMode::Error => Err(self.unknown(&error)),
+        match outcome {
+            Outcome::Failed(error @ ProposeError::Unknown { .. }) if self.options.existing == ExistingMode::Error => {
+                let text = format!("{error}\nload again with --existing skip to resume this load");
+                Err(Halt::Status(Status::unknown(text)))
+            }
             _ => Ok(()),
         }
-    }
-
-    fn unknown(&self, error: &ProposeError) -> Halt {
-        let mode = if self.options.existing == ExistingMode::Replace { "replace" } else { "skip" };
-        Halt::Status(Status::unknown(format!("{error}\nload again with --existing {mode} to resume this load")))
     }
 }
 
