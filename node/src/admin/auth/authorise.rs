@@ -149,19 +149,21 @@ pub async fn authorise(
     parts: &AdminParts,
     logins: &Logins,
 ) -> Result<Option<String>, Status> {
-    if let Some(certificate) = caller.and_then(|caller| caller.certificate.as_ref()) {
-        // A revocation takes effect as soon as any node has acknowledged it, so wait for the read
-        // barrier. Without a quorum, fall back to the local list.
+    let certificate = caller.and_then(|caller| caller.certificate.as_ref());
+    if certificate.is_some() || metadata.get_bin(PASSWORD_METADATA).is_some() {
+        // A revocation or a new password takes effect as soon as any node has acknowledged it, so
+        // wait for the read barrier. Without a quorum, fall back to the local state.
         let deadline = tokio::time::Instant::now() + parts.reads.prefer_timeout();
         let _ = parts.cluster.read(deadline, || (parts.directory.view().applied_index(), ())).await;
+    }
+    if let Some(certificate) = certificate {
         parts.network.revocations.check(certificate).map_err(Status::permission_denied)?;
     }
     let peer = caller.and_then(|caller| caller.address);
     let (user, password) = match offer(listener, permission, caller, metadata)? {
         Offer::Trusted => return Ok(None),
         Offer::Nothing => {
-            let shown = caller.and_then(|caller| caller.certificate.as_ref());
-            let is_viewer = shown.is_some_and(|shown| shown.identity.role == Role::Viewer);
+            let is_viewer = certificate.is_some_and(|shown| shown.identity.role == Role::Viewer);
             return Err(Status::unauthenticated(format!(
                 "administration over TCP needs an administrator's certificate or the administrator's password{}",
                 if is_viewer { "; a viewer's certificate shows only the cluster's state" } else { "" }
