@@ -10,7 +10,9 @@
 //! other writes through. Writes through any node also limit the load to one block in flight.
 
 use std::collections::VecDeque;
+use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bindery_directory::command::{Command, Done, ExistingMode, Operation, Reply};
@@ -51,6 +53,9 @@ pub struct Stage {
     counters: Arc<Counters>,
     replies: Replies,
     activity: Arc<Activity>,
+    /// An attempt has had an unknown outcome. It may commit late, or make its retry skip entries
+    /// that it has added. Either way, the counts no longer say what has changed.
+    is_unsure: AtomicBool,
 }
 
 /// The outcome of one proposal.
@@ -84,7 +89,7 @@ impl Stage {
         replies: Replies,
     ) -> Stage {
         let (cluster, writes, activity) = (parts.cluster.clone(), parts.writes.clone(), parts.activity.clone());
-        Stage { cluster, writes, options, client, counters, replies, activity }
+        Stage { cluster, writes, options, client, counters, replies, activity, is_unsure: AtomicBool::new(false) }
     }
 
     /// Proposes blocks until the input ends or fails. Waits for the blocks in flight even after a
@@ -128,6 +133,9 @@ impl Stage {
             };
             match halted {
                 Ok(()) => {}
+                Err(Halt::End(End { stopped: Some(why) })) if self.is_unsure.load(Ordering::Relaxed) => {
+                    return Err(self.unknown(format!("outcome unknown for some entries; the load stopped: {why}")));
+                }
                 Err(Halt::End(end)) => return Ok(end),
                 Err(Halt::Status(status)) => return Err(status),
             }
@@ -170,7 +178,10 @@ impl Stage {
 
     async fn write(&self, unnumbered: Vec<u8>) -> Outcome {
         match self.writes.write_encoded(unnumbered, Instant::now() + BLOCK_TIMEOUT).await {
-            Err(error) => Outcome::Failed(error),
+            Err(error) => {
+                self.is_unsure.fetch_or(matches!(error, ProposeError::Unknown { .. }), Ordering::Relaxed);
+                Outcome::Failed(error)
+            }
             Ok((Reply::Done(done), index)) => Outcome::Done { done, index },
             Ok((Reply::Refused { error, entry }, _)) => Outcome::Refused { error, entry },
         }
@@ -279,11 +290,15 @@ impl Stage {
     fn refuse_unknown(&self, outcome: &Outcome) -> Result<(), Halt> {
         match outcome {
             Outcome::Failed(error @ ProposeError::Unknown { .. }) if self.options.existing == ExistingMode::Error => {
-                let text = format!("{error}\nload again with --existing skip to resume this load");
-                Err(Halt::Status(Status::unknown(text)))
+                Err(Halt::Status(self.unknown(error)))
             }
             _ => Ok(()),
         }
+    }
+
+    fn unknown(&self, why: impl Display) -> Status {
+        let mode = if self.options.existing == ExistingMode::Replace { "replace" } else { "skip" };
+        Status::unknown(format!("{why}\nload again with --existing {mode} to resume this load"))
     }
 }
 
