@@ -21,6 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why a leader has not written an entry, if it has lost its quorum or its role.
 pub(super) const NO_QUORUM: &str = "the leader cannot reach a quorum";
+/// Why an admission has ended whose entries may still be committed.
+pub(super) const TIMED_OUT: &str = "the cluster did not accept the change in time";
 
 fn why_unwritten(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> String {
     if error.forward_to_leader().is_some() { NO_QUORUM.to_owned() } else { error.to_string() }
@@ -94,7 +96,7 @@ impl Inner {
     pub(crate) async fn admit_member(&self, running: &Running, member: Member, by_admin: bool) -> Result<u64, String> {
         match tokio::time::timeout(ADMIT_TIMEOUT, self.admit_now(running, member, by_admin)).await {
             Ok(result) => result,
-            Err(_) => Err("the cluster did not accept the change in time".into()),
+            Err(_) => Err(TIMED_OUT.into()),
         }
     }
 

@@ -11,7 +11,7 @@ use tokio::time::{Duration, Instant};
 use wire::change_reply::Result as Outcome;
 use wire::change_request::{Add, Change, Remove};
 
-use super::admit::NO_QUORUM;
+use super::admit::{NO_QUORUM, TIMED_OUT};
 use crate::codec::{member_from_wire, sixteen};
 use crate::error::ChangeError;
 use crate::rpc::envelope::certainly_unsent;
@@ -241,6 +241,7 @@ impl Inner {
             Ok(id) => Outcome::Done(id),
             // A repeated admission does no harm, so the next leader can start over.
             Err(why) if why == NO_QUORUM => Outcome::NoLeader(why),
+            Err(why) if why == TIMED_OUT => Outcome::Unknown(why),
             Err(why) => Outcome::Refused(why),
         }
     }
