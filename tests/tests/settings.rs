@@ -132,6 +132,9 @@ fn applying_an_exported_configuration_is_idempotent() {
     std::fs::write(&file, "set limits.bound.entries 8\nset log.access perhaps\n").unwrap();
     assert_eq!(refused(node, &["config", "apply", file.to_str().unwrap()]).0, Some(1));
     assert!(node.admin_ok(&["config", "export"]).contains("set limits.bound.entries 7"));
+    // Indexes are added first.
+    std::fs::write(&file, "index street eq\nset log.access perhaps\n").unwrap();
+    has(&refused(node, &["config", "apply", file.to_str().unwrap()]).1, "already added 1 index");
 }
 
 #[test]

@@ -80,6 +80,21 @@ pub fn of_change(error: ChangeError) -> Status {
     }
 }
 
+/// Converts the error of a later step, after earlier ones have had the effect `done`. Most codes
+/// promise that a call has changed nothing.
+pub fn of_later_step(status: &Status, done: &str) -> Status {
+    let text = format!("{}\n{done}; once the cause is gone, run the command again", status.message());
+    match status.code() {
+        Code::Unavailable | Code::Unknown | Code::DeadlineExceeded => Status::unknown(text),
+        _ => Status::aborted(text),
+    }
+}
+
+/// Like [`of_later_step`], for the step that follows `made` of `count` similar ones.
+pub fn of_step(status: Status, made: usize, count: usize) -> Status {
+    if made == 0 { status } else { of_later_step(&status, &format!("{made} of {count} changes took effect")) }
+}
+
 pub fn role(role: Role) -> proto::Role {
     match role {
         Role::Joining => proto::Role::Joining,
@@ -169,6 +184,16 @@ pub fn index_kinds(types: IndexTypes) -> impl Iterator<Item = IndexKind> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_first_step_can_say_that_nothing_has_changed() {
+        let codes = |made| {
+            [Status::failed_precondition("no"), Status::unavailable("no")].map(|own| of_step(own, made, 3).code())
+        };
+        assert_eq!(codes(0), [Code::FailedPrecondition, Code::Unavailable]);
+        assert_eq!(codes(2), [Code::Aborted, Code::Unknown]);
+        assert!(of_step(Status::not_found("no"), 2, 3).message().starts_with("no\n2 of 3 changes"));
+    }
 
     #[test]
     fn every_refusal_means_exit_status_1() {

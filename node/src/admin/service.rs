@@ -104,6 +104,15 @@ impl AdminService {
         self.write(Command { client: client.to_owned(), ..command }).await
     }
 
+    /// Writes `commands` one by one. An error says how many of them have been applied.
+    async fn write_all(&self, client: &str, commands: Vec<Command>) -> Result<(), Status> {
+        let count = commands.len();
+        for (made, command) in commands.into_iter().enumerate() {
+            self.write_for(client, command).await.map_err(|status| convert::of_step(status, made, count))?;
+        }
+        Ok(())
+    }
+
     /// Runs slow work on a blocking thread.
     async fn blocking<T: Send + 'static>(
         &self,
@@ -197,6 +206,8 @@ impl admin_server::Admin for AdminService {
         &self,
         _: Request<RaiseFeatureLevelRequest>,
     ) -> Result<Response<RaiseFeatureLevelReply>, Status> {
+        // A node that lags may not know the newest member. Without a quorum, the status says more.
+        let _ = self.shared.parts.reads.reach_quorum().await;
         let status = status::gather(&self.shared, StatusRequest::default()).await;
         for level in feature::missing(&status).map_err(Status::failed_precondition)? {
             let command = configure::prepare(&Identity::Admin, Operation::FeatureRaise(FeatureRaise { level }));
@@ -251,9 +262,7 @@ impl admin_server::Admin for AdminService {
             let command = index_change::prepare_add(&view, &Identity::Admin, &definition.attribute, missing);
             commands.push(command.map_err(refused)?);
         }
-        for command in commands {
-            self.write(command).await?;
-        }
+        self.write_all("", commands).await?;
         Ok(Response::new(AddIndexesReply { added: u32::try_from(added).unwrap_or(u32::MAX) }))
     }
 
@@ -359,17 +368,21 @@ impl admin_server::Admin for AdminService {
         }
         let before = view.settings().clone();
         let (commands, warnings) = self.blocking(move || config::prepare(&view, request)).await?;
-        let changed = u32::try_from(commands.len()).unwrap_or(u32::MAX);
-        for command in commands {
-            self.write_for(&client, command).await?;
-        }
+        let count = commands.len();
+        // Even a part of the changes can have made an attribute unique.
+        let written = self.write_all(&client, commands).await;
         let view = self.shared.parts.reads.latest();
         if let Some((command, why)) = self.blocking(move || Ok(configure::revert_if_duplicates(&view, &before))).await?
         {
-            self.write_for(&client, command).await?;
-            return Err(convert::of_refusal(why));
+            let reverted = self.write_for(&client, command).await;
+            reverted.map_err(|status| {
+                Status::unknown(format!("{}\nunique may be set despite this: {why}", status.message()))
+            })?;
+            written?;
+            return Err(convert::of_step(convert::of_refusal(why), count.saturating_sub(1), count));
         }
-        Ok(Response::new(ChangeConfigReply { changed, warnings }))
+        written?;
+        Ok(Response::new(ChangeConfigReply { changed: u32::try_from(count).unwrap_or(u32::MAX), warnings }))
     }
 
     async fn drop_indexes(&self, request: Request<DropIndexesRequest>) -> Result<Response<DropIndexesReply>, Status> {

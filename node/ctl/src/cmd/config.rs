@@ -150,6 +150,12 @@ pub async fn apply_file(connect: &ConnectArgs, file: &Path, force: bool) -> Resu
         await_equality_indexes(&mut connection).await?;
         outcome = change(&mut connection, changes, force).await;
     }
+    if outcome.is_err() && changed > 0 {
+        output::note(&format!(
+            "note: the file has already added {}",
+            output::counted(u64::from(changed), "index", "indexes")
+        ));
+    }
     Ok(changed + outcome.map_err(locate)?)
 }
 

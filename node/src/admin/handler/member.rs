@@ -50,6 +50,8 @@ pub async fn add(shared: &Shared, request: AddMemberRequest) -> Result<MemberRep
 
 /// Makes a node a member, lifts a bar on its name, and returns its id.
 async fn admit(shared: &Shared, name: &str, address: &str, replica: bool) -> Result<u64, Status> {
+    // A node that lags may know neither the level nor the bar.
+    let _ = shared.parts.reads.reach_quorum().await;
     let (cluster, level) = (&shared.parts.cluster, shared.parts.directory.feature_level());
     // The leader explains it if the node does not answer, or has another name.
     if let Ok(Ok(node)) = tokio::time::timeout(JOIN_TIMEOUT, status::ask(shared, address, false)).await
@@ -62,7 +64,8 @@ async fn admit(shared: &Shared, name: &str, address: &str, replica: bool) -> Res
     }
     let id = cluster.add_member(name, address, replica, change_deadline()).await.map_err(convert::of_change)?;
     if cluster.has_removed(name) {
-        shared.set_flag(format!("{REMOVED_NODE}{name}"), false).await?;
+        let lifted = shared.set_flag(format!("{REMOVED_NODE}{name}"), false).await;
+        lifted.map_err(|status| convert::of_later_step(&status, &format!("{name} was admitted")))?;
     }
     Ok(id)
 }
@@ -122,7 +125,7 @@ pub async fn replace(shared: &Shared, request: ReplaceMemberRequest) -> Result<M
             "outcome unknown: {name} was admitted and {why}; {old} is still a member. Run the command again"
         ))
     })?;
-    remove(shared, &old).await?;
+    remove(shared, &old).await.map_err(|status| convert::of_later_step(&status, &format!("{name} was admitted")))?;
     Ok(reply(cluster, id))
 }
 

@@ -6,6 +6,7 @@ use bindery_proto::admin::{NodeStatus, RevokeReply, RevokeRequest, StatusRequest
 use tonic::Status;
 
 use super::status;
+use crate::admin::convert;
 use crate::admin::shared::Shared;
 use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL, normal_serial};
 
@@ -59,8 +60,9 @@ pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeRep
         Vec::new()
     };
     drop(view);
-    for flag in flags {
-        shared.set_flag(flag, !undo).await?;
+    let count = flags.len();
+    for (made, flag) in flags.into_iter().enumerate() {
+        shared.set_flag(flag, !undo).await.map_err(|status| convert::of_step(status, made, count))?;
     }
     Ok(RevokeReply { warnings, ..list(&shared.parts.directory.view()) })
 }
