@@ -134,7 +134,9 @@ impl Stage {
             match halted {
                 Ok(()) => {}
                 Err(Halt::End(End { stopped: Some(why) })) if self.is_unsure.load(Ordering::Relaxed) => {
-                    return Err(self.unknown(format!("outcome unknown for some entries; the load stopped: {why}")));
+                    return Err(
+                        self.unknown(format!("outcome unknown for an earlier attempt; the load later stopped: {why}"))
+                    );
                 }
                 Err(Halt::End(end)) => return Ok(end),
                 Err(Halt::Status(status)) => return Err(status),
