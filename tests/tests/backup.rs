@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::peons;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
 use bindery_tests::support::{self, bindery, fails, has, patience, people, single, succeeds, wait_until};
 use bindery_wire::request::ChangeOperation;
 
@@ -239,8 +239,12 @@ fn a_deleted_subtree_is_restored_from_a_backup() {
 
 /// Runs a job until it has removed the backup `expired`, and returns what it has said.
 fn rotate(node: &Node, folder: &Path, keep: &str, expired: &str) -> String {
-    let mut job = bindery(&["backup", text(folder), "--every", "1", "--keep", keep, "--data", text(&node.data())]);
-    let mut job = job.stderr(Stdio::piped()).spawn().expect("bindery runs");
+    rotate_with(&["--keep", keep, "--data", text(&node.data())], folder, expired)
+}
+
+fn rotate_with(arguments: &[&str], folder: &Path, expired: &str) -> String {
+    let mut job = bindery(&["backup", text(folder), "--every", "1"]);
+    let mut job = job.args(arguments).stderr(Stdio::piped()).spawn().expect("bindery runs");
     let end = Instant::now() + Duration::from_secs(60);
     while folder.join(expired).exists() && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(20));
@@ -299,6 +303,31 @@ fn backups_of_an_emptied_cluster_do_not_displace_the_last_one_with_data() {
     has(&rotate(&cluster.nodes[0], folder.path(), "1", old), "this is not the cluster of the earlier backups");
     let dump = |backup: &String| support::text(&bindery(&["dump", "--from", backup]).output().expect("bindery runs"));
     assert_eq!(listed(folder.path()).iter().map(|backup| uids(&dump(backup)).len()).collect::<Vec<_>>(), [3, 0]);
+}
+
+#[test]
+fn scheduled_backups_pass_over_a_node_without_a_cluster() {
+    let cluster = support::loaded(single(), &people(3));
+    let mut lost = ProcessCluster::prepare(ClusterOptions { nodes: 3, ..single() });
+    lost.nodes[0].start();
+    support::eventually(&lost.nodes[0], |node| support::text(&node.admin(&["status", "--local"])).contains("ROLE"));
+    let folder = tempfile::tempdir().expect("a folder");
+    let old = "directory-2001-01-01T000000Z.bindery";
+    std::fs::write(folder.path().join(old), "data").expect("a file");
+    let (first, second) = (lost.nodes[0].data(), cluster.nodes[0].grpc.to_string());
+    let password = support::file(&cluster.nodes[0], "password", "secret");
+    let login = ["--user", ADMIN_DN, "--password-file", &password];
+    rotate_with(
+        &[&["--keep", "1", "--data", text(&first), "--endpoint", &second], &login[..]].concat(),
+        folder.path(),
+        old,
+    );
+    succeeds(&bindery(&["dump", "--from", &listed(folder.path())[0]]).output().expect("bindery runs"), "uid=u2,");
+}
+
+#[test]
+fn scheduled_backups_do_not_take_standard_output_for_a_folder() {
+    fails(&bindery(&["backup", "-", "--every", "1"]).output().expect("bindery runs"), "--every needs a folder");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use bindery_proto::admin::StatusRequest;
@@ -110,6 +111,9 @@ pub struct ConnectArgs {
     #[arg(long, global = true, help_heading = "Connection", value_name = "SECONDS", env = "BINDERY_TIMEOUT",
           value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub timeout: Option<u64>,
+    /// A pipe holds the password only once, but some commands connect many times.
+    #[arg(skip)]
+    pub piped_password: OnceLock<Vec<u8>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -355,10 +359,22 @@ impl ConnectArgs {
 
     fn credentials(&self) -> Result<Credentials, CtlError> {
         match (&self.user, &self.password_file) {
-            (Some(user), Some(file)) => Ok(Credentials(Some((user.clone().into_bytes(), password::from_file(file)?)))),
+            (Some(user), Some(file)) => Ok(Credentials(Some((user.clone().into_bytes(), self.password(file)?)))),
             (Some(_), None) => Err(CtlError::Usage("--user needs --password-file".into())),
             _ => Ok(Credentials(None)),
         }
+    }
+
+    /// Reads a regular file each time, because the password in it may have been changed.
+    fn password(&self, file: &Path) -> Result<Vec<u8>, CtlError> {
+        if let Some(password) = self.piped_password.get() {
+            return Ok(password.clone());
+        }
+        let password = password::from_file(file)?;
+        if file.as_os_str() == "-" || !file.is_file() {
+            self.piped_password.get_or_init(|| password.clone());
+        }
+        Ok(password)
     }
 
     /// Refuses to read `input` from a pipe that also carries the password. An error about the

@@ -11,6 +11,10 @@ use crate::error::AnyError;
 
 /// Prints the changes and returns the exit status.
 pub fn main(args: HistoryArgs) -> u8 {
+    if let Err(error) = args.check() {
+        print_error(&error.to_string());
+        return error.exit_status();
+    }
     match args.since_backup.as_deref().map(last_cookie).transpose() {
         Ok(after) => run_client(async { history::run(args, after).await.map(|()| EXIT_DONE) }),
         Err(why) => {

@@ -88,6 +88,8 @@ fn the_changes_since_a_backup_complete_its_restore() {
     add_group(&mut client, "later", &[BOB]);
     assert_eq!(kinds(node, &since[1..]), "rename add");
     assert_eq!(kinds(node, &["--since-backup", &backup, PEOPLE, "--subtree"]), "rename");
+    // The node sends this change in pieces.
+    client.modify(BOB, &[(Replace, "description", &[&"x".repeat(300_000)])]).unwrap().ok();
 
     let mut new = ProcessCluster::prepare(single());
     let config = new.nodes[0].directory.join("bindery.toml");

@@ -1,6 +1,8 @@
 //! What the administration commands print, and how they end.
 
 use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, ProcessCluster, SUFFIX};
@@ -178,7 +180,8 @@ fn a_cluster_that_is_forming_does_not_call_the_right_password_wrong() {
 
 #[test]
 fn a_piped_password_is_never_taken_for_the_input() {
-    let commands: [&[&str]; 6] = [
+    let commands: [&[&str]; 7] = [
+        &["history", "--since-backup", "-"],
         &["config", "apply", "-"],
         &["access", "set", "-"],
         &["index", "add", "--file", "-"],
@@ -195,6 +198,25 @@ fn a_piped_password_is_never_taken_for_the_input() {
         has(&text(&output), "standard input cannot hold both");
         assert!(output.status.code() == Some(2) && !text(&output).contains("hush"), "{output:?}");
     }
+}
+
+#[test]
+fn a_watched_status_keeps_a_piped_password_and_prints_only_json() {
+    let mut cluster = ProcessCluster::start(single());
+    let node = &mut cluster.nodes[0];
+    let (endpoint, password) = (node.grpc.to_string(), File::open(file(node, "pw", "secret")).unwrap());
+    let mut watch = bindery(&["status", "--watch", "-o", "json", "--endpoint", &endpoint]);
+    watch.args(["--user", ADMIN_DN, "--password-file", "-"]).stdin(password);
+    let mut watch = watch.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut values = serde_json::Deserializer::from_reader(watch.stdout.take().unwrap()).into_iter::<Value>();
+    let mut notes = BufReader::new(watch.stderr.take().unwrap()).lines();
+    assert!(values.next().unwrap().is_ok());
+    node.kill();
+    let note = notes.next().unwrap().unwrap();
+    watch.kill().unwrap();
+    watch.wait().unwrap();
+    assert!(!note.contains("password"), "{note}");
+    assert!(values.all(|value| value.is_ok()));
 }
 
 #[test]

@@ -111,6 +111,8 @@ pub(crate) async fn run(args: StatusArgs) -> Result<u8, CtlError> {
         // `fetch` reconnects each time, so it fails over to the next endpoint if a node is down.
         match fetch(&args).await {
             Ok(reply) => print(&reply, &args, screen)?,
+            Err(error @ CtlError::Usage(_)) => return Err(error),
+            Err(error) if args.format.output == Format::Json => output::note(&error.to_string()),
             Err(error) => {
                 clear(screen)?;
                 output::line(&error.to_string())?;

@@ -51,6 +51,9 @@ pub(crate) async fn run(args: BackupArgs) -> Result<(), CtlError> {
     match args.every {
         None if args.list => schedule::list(&args.file),
         None => single::write(args.connect.connect().await?, &args.file, args.local).await,
+        Some(_) if args.file.as_os_str() == "-" => {
+            Err(CtlError::Usage("--every needs a folder, and cannot write to standard output".into()))
+        }
         Some(hours) => {
             let every = Duration::from_secs(hours * 3600);
             let mut terminate = signal(SignalKind::terminate()).map_err(|error| CtlError::Local(error.to_string()))?;

@@ -4,8 +4,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use bindery_proto::admin::StatusRequest;
+use bindery_proto::admin::{BackupRequest, StatusRequest};
 use time::OffsetDateTime;
+use tonic::Status;
 
 use super::{folder, single};
 use crate::connect::{Client, ConnectArgs};
@@ -66,18 +67,23 @@ fn rotate(dir: &Path, fresh: &Path, keep: usize, mut remove: impl FnMut(&Path) -
 /// must not displace the last one with the data.
 async fn write(connect: &ConnectArgs, dir: &Path, fresh: &Path) -> Result<(), CtlError> {
     let mut connection = connect.connect().await?;
-    let status = connection.read(StatusRequest { local: true, activity: false }, Client::get_status).await?;
-    if status.cluster_id.is_empty() {
-        return Err(CtlError::Unreachable(format!("{} is looking for its cluster", status.answered_by)));
-    }
-    if let Some(kept) = folder::claim(dir, &status.cluster_id, fresh).map_err(|error| CtlError::file(dir, &error))? {
+    // Both calls fail over together, so that the id is that of the node that sends the backup.
+    let start = async |client: &mut Client, request| {
+        let status = client.get_status(StatusRequest { local: true, activity: false }).await?.into_inner();
+        if status.cluster_id.is_empty() {
+            return Err(Status::unavailable(format!("{} is looking for its cluster", status.answered_by)));
+        }
+        Ok(client.backup(request).await?.map(|replies| (status.cluster_id, replies)))
+    };
+    let (cluster_id, replies) = connection.open(BackupRequest { local: false }, start).await?;
+    if let Some(kept) = folder::claim(dir, &cluster_id, fresh).map_err(|error| CtlError::file(dir, &error))? {
         output::note(&format!(
             "warning: this is not the cluster of the earlier backups, so check that it has your data; the last of \
              them stays until you delete it: {}",
             kept.display()
         ));
     }
-    single::write(connection, fresh, false).await
+    single::save(connection, replies, fresh).await
 }
 
 /// Prints the paths of the backups. The image has no shell that could list them.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use bindery_proto::admin::{BackupReply, BackupRequest, BackupSummary, ConfirmBackupRequest, backup_reply};
+use tonic::Streaming;
 
 use crate::cmd::receive::{Part, Source};
 use crate::cmd::sink::Sink;
@@ -10,9 +11,18 @@ use crate::connect::{Client, Connection};
 use crate::error::CtlError;
 use crate::output::{self, grouped};
 
-/// Writes a backup to `path` and asks the cluster to record its time.
+/// Requests a backup and saves it.
 pub(super) async fn write(mut connection: Connection, path: &Path, local: bool) -> Result<(), CtlError> {
     let replies = connection.open(BackupRequest { local }, Client::backup).await?;
+    save(connection, replies, path).await
+}
+
+/// Writes a backup to `path` and asks the cluster to record its time.
+pub(super) async fn save(
+    mut connection: Connection,
+    replies: Streaming<BackupReply>,
+    path: &Path,
+) -> Result<(), CtlError> {
     let source = Source { what: "backup", target: &connection.target, timeout: connection.timeout };
     let part = |reply: BackupReply| match reply.message {
         Some(backup_reply::Message::Data(data)) => Part::Data(data),

@@ -46,6 +46,16 @@ pub struct HistoryArgs {
     ldif: Option<Action>,
 }
 
+impl HistoryArgs {
+    /// Checks the arguments before the caller reads the backup.
+    ///
+    /// # Errors
+    /// The backup and the password are both standard input.
+    pub fn check(&self) -> Result<(), CtlError> {
+        self.since_backup.as_deref().map_or(Ok(()), |backup| self.connect.require_free_stdin(backup))
+    }
+}
+
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Action {
     /// Undo the changes, newest first

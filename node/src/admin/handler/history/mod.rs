@@ -142,7 +142,9 @@ async fn run(shared: &Shared, mut scan: Scan, replies: &Sender) -> Result<(), St
 /// Returns `None` if the caller has left or stopped reading.
 async fn send(replies: &Sender, mut reply: HistoryReply) -> Option<()> {
     while reply.ldif.len() > LDIF_BYTES_MAX {
-        let piece = HistoryReply { ldif: reply.ldif.split_to(LDIF_BYTES_MAX), ..HistoryReply::default() };
+        // A client takes a reply without a cookie for that of an older node.
+        let (ldif, cookie) = (reply.ldif.split_to(LDIF_BYTES_MAX), reply.cookie.clone());
+        let piece = HistoryReply { ldif, cookie, ..HistoryReply::default() };
         replies.send_timeout(Ok(piece), IDLE_TIMEOUT).await.ok()?;
     }
     replies.send_timeout(Ok(reply), IDLE_TIMEOUT).await.ok()
