@@ -15,6 +15,11 @@ pub fn is_required_by(directive: &Directive) -> bool {
     matches!(&*directive.key(), "require" | "requires") && directive.words.iter().any(is_asked)
 }
 
+/// Returns whether a directive also refuses the clients that have used a simple bind.
+pub fn is_sasl_required_by(directive: &Directive) -> bool {
+    is_required_by(directive) && directive.words.iter().any(|word| word.eq_ignore_ascii_case("sasl"))
+}
+
 /// Returns a rule that lets anonymous clients do nothing but bind, in `scope` or everywhere.
 pub fn closed(scope: Option<&str>) -> String {
     let what = scope.map_or_else(|| "*".to_owned(), |suffix| format!("dn.subtree={}", quoted(suffix)));

@@ -1,5 +1,5 @@
 //! The common representation of both configuration formats: a list of directives in
-//! `slapd.conf(5)` order. A `database` or `backend` directive starts a section.
+//! `slapd.conf(5)` order. A `database` directive starts a section, but `backend` does not.
 
 use std::fmt;
 use std::io::Read;
@@ -162,7 +162,9 @@ impl Files {
         match self.read(path) {
             Err(ReadError::File { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
                 let stem = path.file_stem().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
-                if SHIPPED_SCHEMAS.contains(&stem.as_str()) {
+                // A file such as samba.acl holds something else.
+                let is_schema = path.extension().is_some_and(|ending| ending == "schema" || ending == "ldif");
+                if is_schema && SHIPPED_SCHEMAS.contains(&stem.as_str()) {
                     return Ok(None);
                 }
                 fail("does not exist; copy it from slapd's machine, or correct the path")

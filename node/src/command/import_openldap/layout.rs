@@ -69,7 +69,7 @@ pub fn divide<'a>(directives: &'a [Directive], schema: &Schema, notes: &mut Note
     let of_logs = directives.iter().filter(|one| matches!(one.key().as_str(), "logdb" | "accesslogdb"));
     let logs: Vec<NormDn> = of_logs.filter_map(|one| norm(one.first(), schema).ok().map(|(_, norm)| norm)).collect();
     for directive in directives.iter().filter(|one| schema::keyword(one).is_none() && one.origin != Origin::Schema389) {
-        if matches!(directive.key().as_str(), "database" | "backend") {
+        if directive.key() == "database" {
             layout.close(section.replace(Database::new(directive)), &logs, notes);
         } else if let Some(section) = section.as_mut().filter(|_| !GLOBAL_KEYS.contains(&&*directive.key())) {
             section.take(directive, schema, notes);
@@ -120,7 +120,6 @@ impl<'a> Database<'a> {
     fn unwanted(&self, logs: &[NormDn]) -> Option<(Outcome, &'static str)> {
         let kind = self.opening.first().to_ascii_lowercase();
         Some(match kind.as_str() {
-            _ if self.opening.key() == "backend" => (Needless, "slapd's backend tuning does not apply"),
             "config" => (Needless, "root and the administrator manage settings with \"bindery config\""),
             "monitor" => (Needless, "use /metrics, \"bindery status\" or \"bindery top\" for monitoring"),
             kind if !STORAGE_BACKENDS.contains(&kind) => {

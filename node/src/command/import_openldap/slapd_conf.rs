@@ -169,6 +169,7 @@ mod tests {
         assert!(fault("include loop.conf").ends_with("loop.conf is included from within itself"));
         assert!(fault("include first.conf").contains("second.conf:2: "));
         assert!(fault("\ninclude /nowhere/own.conf").contains("slapd.conf:2: /nowhere/own.conf does not exist"));
+        assert!(fault("include /nowhere/samba.acl").contains("samba.acl does not exist"));
     }
 
     #[test]

@@ -303,6 +303,7 @@ fn require_authc_becomes_an_access_rule() {
         plan.access.lines().nth(1).unwrap().to_owned()
     };
     assert_eq!(first("require authc", ""), "access to * by anonymous auth by * break");
+    assert_eq!(first("backend mdb\nrequire authc", ""), "access to * by anonymous auth by * break");
     assert_eq!(first("", "require authc"), "access to dn.subtree=\"o=a\" by anonymous auth by * break");
     for line in ["disallow bind_anon", "require none", ""] {
         assert_eq!(first(line, ""), "access to * by * read", "{line}");
@@ -354,6 +355,7 @@ fn directives_that_lose_their_effect_need_review() {
     for (section, line, outcome) in [
         ("", "limits anonymous size.unchecked=disabled", Outcome::Open),
         ("", "sizelimit size.soft=9 size.pr=5", Outcome::Open),
+        ("", "require SASL", Outcome::Open),
         ("", "limits users size=9 size.unchecked=unlimited", Outcome::Taken),
         ("", "unique_uri ldap:///?mail?children", Outcome::Open),
         ("", "attributetype ( 1.3.6.1.4.1.99999.1 NAME 'list' SUP name X-ORDERED 'VALUES' )", Outcome::Open),

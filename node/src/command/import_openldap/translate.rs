@@ -190,6 +190,9 @@ impl<'a> Translation<'a> {
                 "rootpw" => {
                     (Open, "the administrator's password is not copied: run \"bindery passwd --admin\"".to_owned())
                 }
+                _ if authentication::is_sasl_required_by(directive) => {
+                    (Open, "clients must bind before they can read anything, but a simple bind suffices".to_owned())
+                }
                 _ if authentication::is_required_by(directive) => {
                     (Taken, "clients must bind with a password before they can read anything".to_owned())
                 }
