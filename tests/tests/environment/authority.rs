@@ -1,5 +1,6 @@
-//! A certificate authority that nears its end.
+//! Later runs of `bindery certs` in a directory that has certificates.
 
+use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
 use bindery_tests::process::binary;
@@ -30,5 +31,38 @@ fn a_renewed_authority_has_a_new_serial_number_and_reaches_every_copy() {
         assert_eq!(read("c/node1/ca.crt"), read("c/ca.crt"));
         assert_eq!(read("c/admin/ca.crt"), read("c/ca.crt"));
         assert_eq!(read("c/node2/ca.crt"), bundle());
+    }
+}
+
+#[test]
+fn a_node_that_is_added_later_gets_the_same_authority_and_password() {
+    let folder = tempfile::tempdir().unwrap();
+    let init = |arguments: &[&str]| {
+        let common = ["certs", "init", "c", "--admin-password", "password"];
+        bindery(&common).args(arguments).current_dir(&folder).output().unwrap()
+    };
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    succeeds(&init(&["node1", "--ca", "stick"]), "generated the initial administrator password");
+    std::fs::remove_file(folder.path().join("password")).unwrap();
+
+    fails(&init(&["node2", "--ca", "stikc"]), "stikc has no CA");
+    assert_eq!(read("c/admin/ca.crt"), read("stick/ca.crt"));
+
+    succeeds(&init(&["node2", "--ca", "stick"]), "node2: new certificate");
+    assert_eq!(read("c/node2/admin-password"), read("c/node1/admin-password"));
+    assert!(!folder.path().join("password").exists());
+}
+
+#[test]
+fn a_kept_certificate_goes_to_the_requested_owner() {
+    if !rustix::process::geteuid().is_root() {
+        return println!("SKIPPED: only root can give files away");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let certs = |arguments: &[&str]| bindery(&["certs"]).args(arguments).current_dir(&folder).output().unwrap();
+    succeeds(&certs(&["init", "c", "node1"]), "new authority");
+    for (command, owner) in [(&["init", "c", "node1"][..], 65532), (&["renew", "c"], 65533)] {
+        succeeds(&certs(&[command, &["--owner", &owner.to_string()]].concat()), "node1: kept");
+        assert_eq!(std::fs::metadata(folder.path().join("c/node1/tls.key")).unwrap().uid(), owner);
     }
 }

@@ -14,10 +14,10 @@ const NAME: &str = "admin-password";
 
 /// Writes the hash of the password in `file` to each of `dirs`.
 ///
-/// A missing file is generated, unless the nodes already have a password. In that case the
+/// A missing file is generated, unless one of `all` nodes already has a password. In that case the
 /// operator has moved the file away, and a new password would never take effect.
-pub fn distribute(file: &Path, dirs: &[PathBuf], owner: &Owner) -> Result<(), String> {
-    let given = dirs.iter().find_map(|dir| read(&dir.join(NAME)).ok());
+pub fn distribute(file: &Path, dirs: &[PathBuf], all: &[PathBuf], owner: &Owner) -> Result<(), String> {
+    let given = dirs.iter().chain(all).find_map(|dir| read(&dir.join(NAME)).ok());
     let exists = file.try_exists().map_err(|error| format!("{}: {error}", file.display()))?;
     let wanted = match &given {
         _ if exists => read(file)?,

@@ -173,6 +173,14 @@ fn init(args: &InitArgs) -> Result<(), String> {
     let authority_dir = args.signing.ca.as_ref().unwrap_or(&args.dir);
     let adds_admin =
         has_default_admin && authority_dir.join("ca.key").exists() && !args.dir.join(DEFAULT_ADMIN).exists();
+    let known = args.dir.join("ca.crt");
+    if known.exists() && !["ca.crt", "ca.key"].iter().any(|name| authority_dir.join(name).exists()) {
+        return Err(format!(
+            "{} has no CA, but {} shows that there is one: correct --ca, or use a new directory for a new CA",
+            authority_dir.display(),
+            known.display()
+        ));
+    }
     let authority = Authority::open_or_create(authority_dir, args.cluster.as_deref())?;
     for (name, role, hosts) in wanted {
         let identity = Identity { cluster: authority.cluster.clone(), role, name: name.to_owned() };
@@ -192,7 +200,7 @@ fn init(args: &InitArgs) -> Result<(), String> {
     args.ca_copy.as_deref().map(copy).transpose()?;
     if let Some(file) = &args.admin_password {
         let dirs = args.nodes.iter().map(|node| args.dir.join(node.split('=').next().unwrap_or_default()));
-        first_password::distribute(file, &dirs.collect::<Vec<_>>(), &owner)?;
+        first_password::distribute(file, &dirs.collect::<Vec<_>>(), &show::directories(&args.dir)?, &owner)?;
     }
     Ok(())
 }
@@ -225,7 +233,7 @@ fn provide(
     }
     if authority.has_valid_certificate(&dir, &names) {
         output::say(&format!("{}: kept", dir.display()));
-        return Ok(());
+        return owner.take_over(&dir);
     }
     authority.issue(&dir, &names, args.signing.days, owner)?;
     output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
@@ -280,6 +288,7 @@ fn renew(args: &RenewArgs) -> Result<(), String> {
             output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
         } else {
             output::say(&format!("{}: kept, good for {} days", dir.display(), present.days_left()));
+            owner.take_over(&dir)?;
         }
     }
     spread_authority(&authority, &args.dir, &owner)

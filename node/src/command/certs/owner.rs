@@ -1,7 +1,7 @@
 //! Writes files atomically, with the right owner and permissions.
 
 use std::io::Write;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, chown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, chown, lchown};
 use std::path::Path;
 
 const SECRET_MODE: u32 = 0o600;
@@ -27,6 +27,18 @@ impl Owner {
             chown(dir, Some(uid), Some(uid)).map_err(failed)?;
         }
         self.write(&dir.join(name), content, secret)
+    }
+
+    /// Gives a certificate's directory and files to the requested user.
+    pub fn take_over(&self, dir: &Path) -> Result<(), String> {
+        let Some(uid) = self.asked.filter(|_| self.root) else { return Ok(()) };
+        // The present owner could have replaced a file with a link.
+        let give = |path: &Path| match lchown(path, Some(uid), Some(uid)) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(format!("{}: {error}", path.display())),
+            _ => Ok(()),
+        };
+        give(dir)?;
+        ["ca.crt", "tls.crt", "tls.key", "admin-password"].iter().try_for_each(|name| give(&dir.join(name)))
     }
 
     /// Writes a temporary file and renames it, so that readers never see a partial file.
