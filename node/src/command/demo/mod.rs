@@ -153,6 +153,7 @@ async fn run(args: &DemoArgs) -> Result<(), DemoError> {
     let nodes = plan::nodes(args.nodes, args.port_base, &home.dir).map_err(DemoError::Setup)?;
     refuse_ports_in_use(&nodes)?;
     check_layout(&home, args)?;
+    let is_reused = home.dir.join(LOADED_FILE).exists();
     let suffixes = suffixes::of(&args.ldif)?;
     for node in &nodes {
         std::fs::create_dir_all(&node.data).map_err(setup(&node.data))?;
@@ -177,7 +178,7 @@ async fn run(args: &DemoArgs) -> Result<(), DemoError> {
         }
     };
     print_nodes(&nodes, &children, &status);
-    suggest(args, &nodes, &children, &config);
+    suggest(args, &nodes, &children, &config, is_reused);
     say!("ready in {:.1} s; Ctrl-C stops all nodes", started.elapsed().as_secs_f64());
     // A script may be waiting for this line on a pipe.
     let _ = std::io::stdout().flush();
@@ -343,15 +344,23 @@ fn print_nodes(nodes: &[Node], children: &[Running], status: &StatusReply) {
 }
 
 /// Prints the credentials and some commands to try.
-fn suggest(args: &DemoArgs, nodes: &[Node], children: &[Running], config: &GetConfigReply) {
+fn suggest(args: &DemoArgs, nodes: &[Node], children: &[Running], config: &GetConfigReply, is_reused: bool) {
     let password = if let Some(file) = &args.admin_password_file {
-        say!("\nadministrator {}, password in {}", config.admin_dn, file.display());
+        match is_reused {
+            true => say!("\nadministrator {}", config.admin_dn),
+            false => say!("\nadministrator {}, password in {}", config.admin_dn, file.display()),
+        }
         "-W".to_owned()
     } else {
         say!("\nadministrator {}, password \"{ADMIN_PASSWORD}\" (for this demo only)", config.admin_dn);
         say!("warning: every user of this machine can log in with it; for real data, use --admin-password-file");
         format!("-w {ADMIN_PASSWORD}")
     };
+    if let Some(node) = nodes.first().filter(|_| is_reused) {
+        let data = shell_word(&node.data.to_string_lossy());
+        say!("this cluster keeps the password of its previous run, whatever --admin-password-file says");
+        say!("to change it, run: bindery passwd --admin --data {data}");
+    }
     say!("\ntry:");
     let (admin, suffix) =
         (shell_word(&config.admin_dn), shell_word(config.suffixes.first().map_or("", String::as_str)));
