@@ -146,11 +146,12 @@ impl admin_server::Admin for AdminService {
         &self,
         request: Request<TransferLeaderRequest>,
     ) -> Result<Response<TransferLeaderReply>, Status> {
+        // The caller must still be waiting when the reason for a failure arrives.
+        let deadline = Instant::now() + TRANSFER_TIMEOUT.min(status::timeout_of(&request) / 4 * 3);
         let to = audit::about(request, |asked| asked.to.clone()).to;
         let to = (!to.is_empty()).then_some(to);
         let cluster = &self.shared.parts.cluster;
         let before = cluster.status();
-        let deadline = Instant::now() + TRANSFER_TIMEOUT;
         cluster.transfer_leader(to.as_deref(), deadline).await.map_err(convert::of_change)?;
         loop {
             let status = cluster.status();

@@ -112,13 +112,17 @@ impl Inner {
             if known.incarnation == member.incarnation {
                 self.confirm_membership(running, &metrics).await?;
                 // The node's own idea of its address must not replace one that works.
-                if known.address != member.address && (by_admin || self.find(known, &known.address).await.is_none()) {
+                let has_moved = async || {
+                    self.find(known, &known.address).await.is_none()
+                        && self.find(known, &member.address).await.is_some()
+                };
+                if known.address != member.address && (by_admin || has_moved().await) {
                     let nodes = BTreeMap::from([(id, Member { address: member.address, ..known.clone() })]);
                     self.change(running, ChangeMembers::SetNodes(nodes)).await?;
                 }
                 return Ok(id);
             }
-            self.may_replace(running, &metrics, id, &known.address).await?;
+            self.may_replace(running, &metrics, id, known).await?;
         } else if membership.nodes().count() >= MAX_MEMBERS {
             return Err(format!("a cluster has at most {MAX_MEMBERS} members; remove one first"));
         } else if !by_admin && !self.options.peers.iter().any(|p| p.name == member.name) {
@@ -135,20 +139,25 @@ impl Inner {
         {
             return Err(format!("the address {} belongs to member {:?} ({id})", member.address, other.name));
         }
-        let mut member = member;
+        let (mut member, mut changes) = (member, Vec::new());
         if let Some((&old, known)) = same_name {
             let (from, to) = (&known.address, &member.address);
             tracing::warn!(name = member.name, old, from, to, "an empty node replaces the member with its name");
             // The replacement of a replica stays a replica, unless an administrator decides
             // otherwise.
             member.replica |= known.replica && !by_admin;
-            self.remove_id(running, old).await?;
+            match membership.voter_ids().any(|voter| voter == old) {
+                true => self.remove_id(running, old).await?,
+                // After an interruption between two changes, nobody would know that it was a replica.
+                false => changes.push(ChangeMembers::RemoveNodes([old].into())),
+            }
         }
         let blank = running.raft.write_blank().await.map_err(why_unwritten)?;
         // A committed index is unique, and the offset skips the founders' ids.
         let id = blank.log_id.index + MAX_FOUNDERS as u64;
         tracing::info!(name = member.name, id, "admitting a node");
-        self.change(running, ChangeMembers::AddNodes([(id, member)].into())).await?;
+        changes.push(ChangeMembers::AddNodes([(id, member)].into()));
+        self.change(running, ChangeMembers::Batch(changes)).await?;
         Ok(id)
     }
 
@@ -164,8 +173,10 @@ impl Inner {
     }
 
     /// Checks that member `old` is unreachable and that the others have a quorum without it.
-    async fn may_replace(&self, running: &Running, metrics: &Metrics, old: u64, address: &str) -> Result<(), String> {
-        if self.reachable(running, metrics, old) {
+    async fn may_replace(&self, running: &Running, metrics: &Metrics, old: u64, known: &Member) -> Result<(), String> {
+        let address = &known.address;
+        // A new leader has not heard from anybody yet.
+        if self.reachable(running, metrics, old) || self.find(known, address).await.is_some() {
             return Err(format!(
                 "a member with this name can still be reached at {address}, and this node takes its place as soon as \
                  it stops; if that is not intended, stop this node and give it its own id"

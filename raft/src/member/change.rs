@@ -329,6 +329,13 @@ impl Inner {
                 ));
             }
             (None, None) if is_taken => return Outcome::Refused("that address belongs to another member".into()),
+            // The present address may work again. A leader need not be able to call itself.
+            (None, None) if id != running.id => {
+                return Outcome::Refused(format!(
+                    "the leader reaches {} neither at {} nor at {}",
+                    known.name, known.address, member.address
+                ));
+            }
             // If two nodes have swapped addresses, the other one will report its own change.
             _ => {}
         }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, Outcome, search};
 use bindery_tests::ports::free_port;
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, signal};
-use bindery_tests::proxy::Proxy;
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
+use bindery_tests::proxy::{self, Proxy};
 use bindery_wire::oid::extended::PASSWORD_MODIFY;
 use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;
@@ -150,6 +150,8 @@ fn u113_the_address_given_to_member_add_outlasts_a_wrong_configuration() {
     let nobody = TcpListener::bind("127.0.0.1:0").unwrap();
     let (right, wrong) = (cluster.nodes[1].grpc.to_string(), nobody.local_addr().unwrap());
     let peer = format!(", \"node2={right}\"");
+    let link = Proxy::new(free_port(), cluster.nodes[1].grpc);
+    let right = link.address.to_string();
     for (node, listed) in cluster.nodes.iter_mut().zip([String::new(), format!(", \"node2={wrong}\"")]) {
         edit_config(node, |text| text.replace("expect = 2", "expect = 1").replace(&peer, &listed));
         node.start();
@@ -157,7 +159,30 @@ fn u113_the_address_given_to_member_add_outlasts_a_wrong_configuration() {
     eventually(&cluster.nodes[0], |node| node.admin(&["member", "add", "node2", &right, "--replica"]).status.success());
     cluster.wait_ready(Duration::from_secs(30));
     eventually(&cluster.nodes[1], |node| node.output().contains(&format!("but not at {wrong}")));
+    link.blackhole(true);
+    eventually(&cluster.nodes[1], |node| node.output().contains(&format!("nor at {wrong}")));
     has(&cluster.nodes[0].admin_ok(&["member", "list"]), &right);
+}
+
+#[test]
+fn a_new_leader_does_not_let_an_empty_node_replace_a_distant_member() {
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 3, ..ClusterOptions::default() });
+    let links = proxy::in_front_of(&cluster);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.wait_ready(patience());
+    eventually(&cluster.nodes[0], |node| node.admin(&["leader", "transfer", "--to", "node1"]).status.success());
+    links[2].delay(400);
+    let mut other = ProcessCluster::prepare(ClusterOptions { nodes: 3, ..ClusterOptions::default() });
+    let own = other.nodes.iter().map(|node| node.grpc.to_string()).collect::<Vec<_>>();
+    let namesake = &mut other.nodes[2];
+    edit_config(namesake, |text| (0..2).fold(text, |text, n| text.replace(&own[n], &links[n].address.to_string())));
+    namesake.start();
+    eventually(namesake, |node| node.output().contains("can still be reached"));
+    for leader in ["node2", "node1", "node2", "node1"] {
+        eventually(&cluster.nodes[0], |node| node.admin(&["leader", "transfer", "--to", leader]).status.success());
+        std::thread::sleep(Duration::from_secs(1));
+    }
+    has(&cluster.nodes[0].admin_ok(&["member", "list"]), &links[2].address.to_string());
 }
 
 #[test]

@@ -78,7 +78,8 @@ pub async fn remove(shared: &Shared, name: &str) -> Result<MemberReply, Status> 
     // A configured peer that is not a member may have been removed by an older version, which did
     // not bar it.
     let could_join = id != 0 || shared.parts.config.peers.iter().any(|peer| peer.name == name);
-    if could_join && view.settings().is_bootstrapped() {
+    let bars = could_join && view.settings().is_bootstrapped();
+    if bars {
         shared.set_flag(flag.clone(), true).await?;
     }
     let removed = cluster.remove_member(name, change_deadline()).await;
@@ -87,7 +88,13 @@ pub async fn remove(shared: &Shared, name: &str) -> Result<MemberReply, Status> 
         // write fails, "member add" can still readmit it.
         let _ = shared.set_flag(flag, false).await;
     }
-    removed.map_err(convert::of_change)?;
+    removed.map_err(|error| match error {
+        // Lifting the bar would need a leader too.
+        ChangeError::NoLeader { .. } if bars => {
+            convert::of_later_step(&convert::of_change(error), &format!("{name} can no longer rejoin by itself"))
+        }
+        error => convert::of_change(error),
+    })?;
     Ok(MemberReply { id, ..MemberReply::default() })
 }
 
