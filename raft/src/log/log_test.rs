@@ -257,6 +257,36 @@ fn a_durable_record_that_the_disk_has_zeroed_is_detected() {
 }
 
 #[test]
+fn the_intact_part_of_a_torn_write_never_follows_a_later_entry() {
+    // Smaller appends also zero the space behind them.
+    const BYTES: usize = 20_000;
+    let (files, path) = (FaultyFiles::new(1), Path::new("/log"));
+    let options =
+        || StoreOptions { segment_bytes: 1 << 20, ..options(LogKind::Segmented, true, Arc::new(files.clone())) };
+    let write = |in_use, entries| {
+        let mut log = LogStore::open(path, IDENTITY, in_use, options()).unwrap();
+        assert!(append(&mut log, entries).now_or_never().unwrap());
+    };
+    write(false, vec![entry(1, 0, 10)]);
+    write(true, vec![entry(3, 1, BYTES), entry(3, 2, BYTES)]);
+    files.open(&path.join("seg-00000000000000000000.log"), false).unwrap().write_at(&[0; 512], 1024).unwrap();
+    write(true, vec![entry(2, 1, BYTES)]);
+    assert_eq!(LogStore::open(path, IDENTITY, true, options()).unwrap().durable_index(), Some(1));
+}
+
+#[tokio::test]
+async fn a_sled_log_without_its_metadata_keeps_its_segments() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("log");
+    let mut log = open(&path, LogKind::Sled, false).unwrap();
+    assert!(append(&mut log, vec![entry(1, 0, 100)]).await);
+    log.close().await.unwrap();
+    std::fs::rename(path.join("meta"), dir.path().join("meta")).unwrap();
+    assert!(matches!(open(&path, LogKind::Sled, true), Err(LogError::Damaged { .. })));
+    assert!(path.join("seg-00000000000000000000").exists());
+}
+
+#[test]
 fn a_lost_end_is_damage_but_can_be_salvaged() {
     let (files, path) = (FaultyFiles::new(1), Path::new("/log"));
     let options = || options(LogKind::Segmented, true, Arc::new(files.clone()));

@@ -112,10 +112,14 @@ async fn checkpoint(inner: &Inner, running: &Running, laggards: &Laggards, old: 
         return true;
     }
     let limit = running.apply.pins.lowest().map_or(durable.index, |pinned| durable.index.min(pinned));
-    let beyond = running.log.purge_boundary(limit, inner.options.retain_log_bytes);
-    let old = old.and_then(|old| running.log.purge_boundary(limit.min(old), 0));
-    let pinned_bytes = pinned_bytes_max(inner.options.retain_log_bytes, state_bytes, (inner.options.short_of_room.0)());
-    let too_much = running.log.purge_boundary(durable.index, pinned_bytes);
+    let (log, retain_bytes) = (running.log.clone(), inner.options.retain_log_bytes);
+    let pinned_bytes = pinned_bytes_max(retain_bytes, state_bytes, (inner.options.short_of_room.0)());
+    // These wait for the lock of a segment, which the writer keeps while its disk hangs.
+    let boundaries = move || {
+        let old = old.and_then(|old| log.purge_boundary(limit.min(old), 0));
+        (log.purge_boundary(limit, retain_bytes), old, log.purge_boundary(durable.index, pinned_bytes))
+    };
+    let (beyond, old, too_much) = running.blocking.run(boundaries).await;
     if let Some(upto) = beyond.max(old).max(too_much) {
         tracing::debug!(upto, "purging the log");
         if running.raft.trigger().purge_log(upto).await.is_err() {

@@ -20,8 +20,8 @@ use self::meta::Truncation;
 pub(super) use self::meta::{Meta, MetaFile, MetaStore};
 use self::record::{Header, record_bytes};
 pub(crate) use self::remains::Remains;
-use self::scan::Scan;
-use self::segment::{Segment, Tail, ZEROED_BYTES, list_segments, segment_path};
+use self::scan::{Scan, Tail};
+use self::segment::{Segment, ZEROED_BYTES, list_segments, segment_path};
 use super::backend::{Backend, LogError, LogMeta, Opened, OrderCheck, Record, SyncScope, boundary};
 use crate::files::LogFiles;
 use crate::types::LogId;
@@ -138,14 +138,16 @@ fn verify(
         return Err(LogError::damaged(path, why));
     }
     let mut order = OrderCheck::new(None);
-    let mut generation = 0;
-
+    let (mut generation, mut newest) = (0, 0);
     let mut segments = Vec::new();
     for (n, &start) in starts.iter().enumerate() {
         let limit = starts.get(n + 1).copied();
         let (segment, tail) = Segment::verify(files, path, start, limit, &mut order, &mut generation, truncation)?;
-        if let Tail::Damaged(index) = tail {
-            return Err(LogError::damaged(segment_path(path, start), format!("entry {index} is damaged")));
+        match tail {
+            Tail::Clean { generation } => newest = generation.max(newest),
+            Tail::Damaged(index) => {
+                return Err(LogError::damaged(segment_path(path, start), format!("entry {index} is damaged")));
+            }
         }
         if let Some(&next) = starts.get(n + 1)
             && start + segment.count != next
@@ -185,7 +187,7 @@ fn verify(
         segment.file.sync().map_err(fail)?;
     }
     files.sync_directory(path).map_err(fail)?;
-    Ok((segments, generation, last.max(purged)))
+    Ok((segments, newest, last.max(purged)))
 }
 
 /// Returns whether `truncation` has removed the entries of the segments `starts`. Damage can end

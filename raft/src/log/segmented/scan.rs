@@ -16,6 +16,19 @@ const ZERO_RUN: [u8; 512] = [0; 512];
 /// The unit in which the kernel reads files, and so the least that a bad sector makes unreadable.
 const PAGE_BYTES: u64 = 4096;
 
+/// The most opens in a row whose first write a crash may have torn. A higher generation can only
+/// come from a stored value, and must not use up the numbers.
+const TORN_OPENS_MAX: u64 = 1 << 16;
+
+/// What follows the last valid entry of a segment.
+pub(super) enum Tail {
+    /// Nothing that was durable. New records must exceed `generation`, or the intact part of a
+    /// torn write could later pass for their successor.
+    Clean { generation: u64 },
+    /// The entry with this index was durable, but is not valid.
+    Damaged(u64),
+}
+
 /// A buffered, sequential reader.
 pub(super) struct Scan {
     file: Arc<dyn LogFile>,
@@ -98,22 +111,21 @@ impl Scan {
         Ok(None)
     }
 
-    /// Returns whether a valid record from `offset` onwards shows that `index` was durable.
-    /// Ignores records older than `generation`, which are leftovers from a truncation.
-    pub fn claims_durable(
-        &mut self,
-        mut offset: u64,
-        index: u64,
-        generation: u64,
-        truncation: Truncation,
-    ) -> io::Result<bool> {
+    /// Examines what follows the last entry, at `offset`, where entry `index` would be. Ignores
+    /// records older than `generation`, which are leftovers from a truncation.
+    pub fn tail(&mut self, mut offset: u64, index: u64, generation: u64, truncation: Truncation) -> io::Result<Tail> {
+        let plausible = generation.max(truncation.generation).saturating_add(TORN_OPENS_MAX);
+        let mut newest = generation;
         while let Some((at, header, _)) = self.next_record(offset)? {
-            let is_current = header.generation >= generation && !truncation.cuts(header.index, header.generation);
-            if is_current && header.synced > index && header.index > index {
-                return Ok(true);
+            if header.generation >= generation && !truncation.cuts(header.index, header.generation) {
+                if header.synced > index && header.index > index {
+                    return Ok(Tail::Damaged(index));
+                }
+                newest = newest.max(header.generation.min(plausible));
             }
-            offset = at + if is_current { header.record_bytes() } else { ALIGN };
+            // Its data may hold a stored value that looks like a record.
+            offset = at + header.record_bytes();
         }
-        Ok(false)
+        Ok(Tail::Clean { generation: newest })
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::meta::Truncation;
 use super::record::{HEADER_BYTES, Header};
-use super::scan::Scan;
+use super::scan::{Scan, Tail};
 use crate::codec::decode_entry;
 use crate::files::{LogFile, LogFiles, rewrite};
 use crate::log::backend::OrderCheck;
@@ -45,14 +45,6 @@ pub(super) fn list_segments(files: &dyn LogFiles, log: &Path) -> io::Result<Vec<
     let mut starts: Vec<u64> = files.list(log)?.iter().filter_map(start).collect();
     starts.sort_unstable();
     Ok(starts)
-}
-
-/// The state of a segment after its last valid record.
-pub(super) enum Tail {
-    /// There is no sign of a lost acknowledged entry.
-    Clean,
-    /// The record at this index was once durable and is now corrupt.
-    Damaged(u64),
 }
 
 impl Segment {
@@ -133,10 +125,10 @@ impl Segment {
         }
         let bad = start + segment.count;
         if limit == Some(bad) {
-            return Ok((segment, Tail::Clean));
+            return Ok((segment, Tail::Clean { generation: *generation }));
         }
-        let durable = scan.claims_durable(segment.end, bad, *generation, truncation).map_err(fail)?;
-        Ok((segment, if durable { Tail::Damaged(bad) } else { Tail::Clean }))
+        let tail = scan.tail(segment.end, bad, *generation, truncation).map_err(fail)?;
+        Ok((segment, tail))
     }
 
     /// Rewrites the recovered records that are not known to be durable. See [`rewrite`].

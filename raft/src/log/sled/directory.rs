@@ -52,7 +52,6 @@ impl SledDirectory {
     /// `segment_bytes` must be a power of two, and the same at every open.
     pub fn open(path: &Path, cache_bytes: u64, segment_bytes: usize) -> Result<SledDirectory, LogError> {
         let fail = |e: io::Error| LogError::io(path, e);
-        let parent: PathBuf = path.parent().map(Path::to_path_buf).unwrap_or_default();
         std::fs::create_dir_all(path).map_err(fail)?;
         remove_unfinished_snapshots(path).map_err(fail)?;
         match OsFiles.open(&path.join("db"), false) {
@@ -60,6 +59,13 @@ impl SledDirectory {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(fail(error)),
         }
+        SledDirectory::reopen(path, cache_bytes, segment_bytes)
+    }
+
+    /// Opens a database that this process has opened and synced before.
+    pub fn reopen(path: &Path, cache_bytes: u64, segment_bytes: usize) -> Result<SledDirectory, LogError> {
+        let fail = |e: io::Error| LogError::io(path, e);
+        let parent: PathBuf = path.parent().map(Path::to_path_buf).unwrap_or_default();
         let settings = path.join("conf");
         let open = || {
             sled::Config::new()

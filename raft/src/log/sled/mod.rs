@@ -70,10 +70,13 @@ impl SledLog {
                 wire::SegmentList::decode(body).map_err(|e| damaged(e.to_string()))?.starts
             }
         };
-        if meta.is_none() && !starts.is_empty() {
-            return Err(damaged("segments are listed, but vote and identity are lost".into()));
+        let present = list_segments(path)?;
+        if meta.is_none() && !(starts.is_empty() && present.is_empty()) {
+            return Err(damaged("there are segments, but vote and identity are lost".into()));
         }
-        remove_unlisted(path, &starts)?;
+        let mut unlisted = present.into_iter().filter(|start| !starts.contains(start));
+        let removed = unlisted.try_for_each(|start| std::fs::remove_dir_all(segment_path(path, start)));
+        removed.and_then(|()| sync_directory(path)).map_err(|e| LogError::io(path, e))?;
         let mut log = SledLog {
             path: path.to_owned(),
             cache_bytes,
@@ -222,19 +225,14 @@ impl SledLog {
     }
 }
 
-fn remove_unlisted(path: &Path, starts: &[u64]) -> Result<(), LogError> {
-    let fail = |e: io::Error| LogError::io(path, e);
+/// Returns the starts of the segments that have a directory.
+fn list_segments(path: &Path) -> Result<Vec<u64>, LogError> {
+    let (fail, mut starts) = (|e: io::Error| LogError::io(path, e), Vec::new());
     for entry in std::fs::read_dir(path).map_err(fail)? {
-        let entry = entry.map_err(fail)?;
-        let name = entry.file_name();
-        let Some(start) = name.to_str().and_then(|n| n.strip_prefix("seg-")).and_then(|n| n.parse::<u64>().ok()) else {
-            continue;
-        };
-        if !starts.contains(&start) {
-            std::fs::remove_dir_all(entry.path()).map_err(fail)?;
-        }
+        let name = entry.map_err(fail)?.file_name();
+        starts.extend(name.to_str().and_then(|n| n.strip_prefix("seg-")).and_then(|n| n.parse::<u64>().ok()));
     }
-    sync_directory(path).map_err(fail)
+    Ok(starts)
 }
 
 impl Backend for SledLog {

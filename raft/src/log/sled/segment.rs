@@ -50,7 +50,7 @@ impl Sealed {
         let path = segment_path(log, start);
         let mut tries = 0;
         loop {
-            match SledDirectory::open(&path, cache_bytes, SLED_SEGMENT_BYTES) {
+            match SledDirectory::reopen(&path, cache_bytes, SLED_SEGMENT_BYTES) {
                 Ok(directory) => {
                     let directory = Arc::new(directory);
                     self.remember(start, &directory);
