@@ -40,6 +40,8 @@ pub async fn finish(first: PreparedWrite, connection: &mut Connection, mut input
         permits.push(permit);
         input = &input[length..];
     }
+    // Later requests must see whatever makes apply refuse one of these.
+    connection.forget_view();
     let outcomes = server.writes.write_chain(commands, Instant::now() + WRITE_DEADLINE).await;
     if outcomes.is_empty() {
         drop((waiting, permits));

@@ -8,7 +8,7 @@ use bindery_wire::message::RequestMessage;
 use bindery_wire::oid::control;
 use bindery_wire::oid::extended::{CANCEL, START_TLS};
 use bindery_wire::request::Request;
-use bindery_wire::tag::ResponseTag;
+use bindery_wire::tag::{RequestTag, ResponseTag};
 use bindery_wire::{Control, ErrorReply, MessageError, ResultCode};
 
 use super::advice;
@@ -309,6 +309,10 @@ pub enum Interruption {
 
 /// Returns the effect of a message on running searches, if it has one.
 pub fn interruption(bytes: &[u8]) -> Option<Interruption> {
+    // Even a bind that cannot be decoded discards the identity.
+    if RequestMessage::peek_tag(bytes) == Some(RequestTag::Bind) {
+        return Some(Interruption::Bind);
+    }
     let message = RequestMessage::decode(bytes, &Limits::DEFAULT).ok()?;
     match message.request {
         Request::Abandon(abandon) => Some(Interruption::Abandon(abandon.message_id)),
@@ -316,7 +320,6 @@ pub fn interruption(bytes: &[u8]) -> Option<Interruption> {
             decode_cancel(request.value?).ok().map(Interruption::Cancel)
         }
         Request::Unbind => Some(Interruption::Unbind),
-        Request::Bind(_) => Some(Interruption::Bind),
         _ => None,
     }
 }

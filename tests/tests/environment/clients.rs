@@ -154,6 +154,24 @@ fn a_connection_on_borrowed_memory_is_closed_if_it_stalls_among_many() {
 }
 
 #[test]
+fn a_slow_reader_of_a_photo_costs_no_other_client_its_connection() {
+    raise_file_limit();
+    const ENTRIES: usize = 60;
+    let portrait =
+        format!("dn: cn=portrait,{SUFFIX}\nobjectClass: inetOrgPerson\nsn: x\njpegPhoto: {}\n", "p".repeat(15_000_000));
+    let cluster =
+        loaded(ClusterOptions { memory: "160MiB".into(), ..single() }, &(large_people(ENTRIES, 200_000) + &portrait));
+    let node = &cluster.nodes[0];
+    // The first 750 connections have memory of their own.
+    let mut clients: Vec<Client> = (0..760).map(|_| login(node, "u0")).collect();
+    clients[0].send_search(&search(SUFFIX, "(cn=portrait)")).unwrap();
+    std::thread::sleep(Duration::from_secs(1));
+    let id = clients[759].send_search(&search(SUFFIX, "(uid=*)")).unwrap();
+    std::thread::sleep(Duration::from_secs(1));
+    assert_eq!(clients[759].receive_found(id).unwrap().ok().entries.len(), ENTRIES);
+}
+
+#[test]
 fn every_listener_pauses_while_descriptors_are_used_up() {
     let cluster = ProcessCluster::start(single());
     let node = &cluster.nodes[0];

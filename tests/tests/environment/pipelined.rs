@@ -1,6 +1,7 @@
 //! A client that does not wait for its responses gets the same ones as a client that does.
 
 use std::collections::BTreeSet;
+use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
 use bindery_model::filter::Filter;
@@ -83,6 +84,32 @@ fn pipelined_requests_get_the_answers_of_a_patient_client() {
         assert_eq!(content(nodes[0]), content(nodes[1]), "seed {seed}");
     }
     assert!(codes.is_superset(&[0, 10, 12, 16, 17, 32, 33, 50, 66, 68].into()), "{codes:?}");
+}
+
+#[test]
+fn a_pipelined_compare_finds_the_entry_that_made_an_add_fail() {
+    let cluster = loaded(ClusterOptions::default(), TOP);
+    let (names, start) = (Vec::from_iter((0..100).map(|number| format!("o={number},{SUFFIX}"))), Barrier::new(2));
+    let race = |node: &Node| {
+        let mut client = Client::admin(node.ldap).unwrap();
+        let mut last_code = |name: &String| {
+            start.wait();
+            let outcomes = client.together(|client| {
+                client.compare(name, "objectClass", "organization").unwrap();
+                client.add(name, &[("objectClass", &["organization"])]).unwrap();
+                client.compare(name, "objectClass", "organization").unwrap();
+            });
+            outcomes.unwrap()[2].code
+        };
+        BTreeSet::from_iter(names.iter().map(&mut last_code))
+    };
+    let codes = std::thread::scope(|scope| {
+        [0, 1]
+            .map(|n| (&cluster.nodes[n], &race))
+            .map(|(node, race)| scope.spawn(move || race(node)))
+            .map(|own| own.join().unwrap())
+    });
+    assert_eq!(codes, [[6].into(), [6].into()]);
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! What a client sees when it follows changes.
 
 use std::assert_matches;
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, Search, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ProcessCluster, SUFFIX};
-use bindery_tests::support::wait_until;
+use bindery_tests::support::{self, wait_until};
 use bindery_tests::transaction::transaction;
 use bindery_wire::client::write_request;
 use bindery_wire::control::persistent_search::{ChangeType, PersistentSearch};
@@ -121,6 +122,27 @@ fn a_follower_shares_its_connection_until_an_abandon_or_a_bind() {
     follower.expect(paged, [Done(53)]);
     let missing = follower.sync(&search(&dn("a"), "(uid=*)"), RefreshAndPersist);
     follower.expect(missing, [Done(32)]);
+}
+
+#[test]
+fn a_follower_gets_its_changes_between_searches_that_overlap() {
+    let ldif = support::people(300).replace("\nsn: ", &format!("\ndescription: {}\nsn: ", "x".repeat(4_000)));
+    let cluster = support::loaded(support::single(), &ldif);
+    let (mut writer, mut follower) = (admin(&cluster.nodes[0]), Follower::new(admin(&cluster.nodes[0])));
+    let id = follower.follow(&search(SUFFIX, "(uid=u0)"));
+    // Each takes several slices, so the next one always arrives in time.
+    let mut running = VecDeque::from([(); 20].map(|()| follower.client.send_search(&people()).unwrap()));
+    while !matches!(follower.next(running[0]), Done(0)) {}
+    running.pop_front();
+    writer.delete(&dn("u0")).unwrap().ok();
+    wait_until("the follower has the change", || {
+        running.push_back(follower.client.send_search(&people()).unwrap());
+        let oldest = running.pop_front().unwrap();
+        while !matches!(follower.next(oldest), Done(0)) {}
+        follower.entries.clear();
+        follower.has_news(id)
+    });
+    follower.expect(id, [Sync(Delete, dn("u0"))]);
 }
 
 #[test]

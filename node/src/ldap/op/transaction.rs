@@ -87,6 +87,8 @@ async fn commit(connection: &mut Connection, open: Transaction) -> Result<Vec<(i
 /// Returns the whole reply, which also says which update was refused, and its log index.
 async fn replicate(connection: &mut Connection, command: Command) -> Result<(Reply, u64), Answer> {
     let command = sign(connection, command)?;
+    // Later requests must see whatever makes apply refuse this one.
+    connection.forget_view();
     let writes = &connection.server.writes;
     writes.require_free_space(&command)?;
     let encoded = command.to_unnumbered()?;

@@ -80,6 +80,8 @@ async fn perform(
     // The assertion and the copy are about the entry as the first step finds it.
     let rest = rare.tree_delete.then(|| Command { assertion: None, controls: None, ..command.clone() });
     let vacated = Vacated::by(&command).filter(|_| !rare.write.no_op).map(Box::new);
+    // Later requests must see whatever makes apply refuse this one.
+    connection.forget_view();
     let written = connection.server.writes.write(command).await?;
     connection.vacated = vacated.or(connection.vacated.take());
     settle(connection, written.index, written.done.repair).await;
@@ -112,6 +114,11 @@ async fn delete_rest(connection: &mut Connection, step: Command, top: u64) -> Re
         settle(connection, written.index, written.done.repair).await;
         if !written.done.more {
             return Ok(());
+        }
+        if written.done.entries == 0 {
+            return Err(Answer::admin_limit(
+                "this subtree is too deep: move its lower part elsewhere first".to_owned(),
+            ));
         }
     }
 }

@@ -44,6 +44,11 @@ impl Session {
         Ok(())
     }
 
+    /// Returns whether frequent requests have kept the followers from checking the quorum.
+    pub(super) fn owes_quorum_check(&self) -> bool {
+        self.can_follow() && self.checked.elapsed() >= 2 * limits::FOLLOW_TICK
+    }
+
     /// Waits for more input, or for news for a follower. Followers wake the session regularly, so
     /// their connection never counts as idle.
     pub(super) async fn wait(&mut self) -> Result<(), End> {
@@ -54,8 +59,7 @@ impl Session {
         let reads = self.connection.server.reads.clone();
         let pauses = self.changes_are_frequent && self.followers.iter().all(|follower| follower.may_pause);
         let pause = pauses.then_some(limits::FOLLOW_PAUSE);
-        let changed = if self.checked.elapsed() >= 2 * limits::FOLLOW_TICK {
-            // Frequent requests have interrupted every wait before it could check the quorum.
+        let changed = if self.owes_quorum_check() {
             Box::pin(reads.require_recent_quorum()).await
         } else {
             tokio::select! {

@@ -36,6 +36,8 @@ impl Session {
         let timeout = self.reserve_input(was_full).await?;
         let read = match self.read_while_active().await {
             Some(read) => Some(read),
+            // A connection with followers is not idle, and must not be evicted.
+            None if self.can_follow() => Some(self.stream.read_buf(&mut self.input).await),
             None => {
                 let read = self.stream.read_buf(&mut self.input);
                 self.connection.wait_for_client(true, timeout, read).await

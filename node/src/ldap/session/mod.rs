@@ -83,6 +83,8 @@ enum End {
 enum Next {
     /// Read more requests.
     Read,
+    /// Serve more requests, which have been received already.
+    Serve,
     /// Perform the TLS handshake.
     Handshake,
     /// Close the connection.
@@ -148,6 +150,10 @@ impl Session {
             loop {
                 match self.serve_received().await {
                     Ok(Next::Read) => {}
+                    Ok(Next::Serve) if stopped.as_mut().now_or_never().is_some() => return self.close().await,
+                    Ok(Next::Serve) if !self.owes_quorum_check() => continue,
+                    // `wait` then only checks the quorum.
+                    Ok(Next::Serve) => {}
                     Ok(Next::Handshake) => match Box::pin(self.start_tls()).await {
                         Some(session) => self = session,
                         None => return,
@@ -238,13 +244,13 @@ impl Session {
         Ok(())
     }
 
-    /// Serves all complete requests in the buffer and flushes the responses.
+    /// Serves the complete requests in the buffer and flushes the responses.
     async fn serve_received(&mut self) -> Result<Next, End> {
         self.connection.begin();
-        let (mut retry, mut flushed) = (None, self.connection.began);
+        let entered = self.connection.began;
+        let (mut retry, mut flushed, mut next) = (None, entered, Next::Read);
         loop {
-            // A client that pipelines searches can keep this loop running for ever, so discard
-            // served requests here too.
+            // Searches read ahead, so discard served requests here too.
             if self.start >= self.buffers.lookahead_bytes {
                 self.forget_served();
             }
@@ -279,6 +285,7 @@ impl Session {
             // A response may need a permit too, and waiting for one while holding another could
             // deadlock.
             let permit = permit.filter(|_| matches!(step, Step::Write(_)));
+            let is_search = matches!(step, Step::Search(_));
             match step {
                 Step::Answered => {}
                 Step::Write(write) if length <= limits::CHAINED_BYTES && end < self.input.len() => {
@@ -316,6 +323,11 @@ impl Session {
                 }
             }
             self.connection.end_request();
+            // Overlapping searches could go on for ever, but followers and a stop need a turn.
+            if is_search && self.is_overdue(entered) {
+                next = Next::Serve;
+                break;
+            }
             let is_full = self.connection.output.len() >= self.flush_threshold();
             if is_full || self.is_overdue(flushed) {
                 match self.flush().await {
@@ -347,7 +359,7 @@ impl Session {
         }
         match self.flush().await {
             // The socket may still hold the writes of a client that has left.
-            Ok(()) | Err(End::Broken) => Ok(Next::Read),
+            Ok(()) | Err(End::Broken) => Ok(next),
             Err(end) => Err(end),
         }
     }
@@ -365,10 +377,10 @@ impl Session {
         respond::disconnect(&mut self.connection.output, respond::Disconnect::Frame(error));
     }
 
-    /// Returns whether the client has waited too long for the responses since the last flush.
-    fn is_overdue(&self, flushed: Instant) -> bool {
+    /// Returns whether the client has waited too long for responses, and has sent more requests.
+    fn is_overdue(&self, since: Instant) -> bool {
         self.start < self.input.len()
-            && self.connection.began - flushed >= limits::RESPONSE_HOLD
+            && self.connection.began - since >= limits::RESPONSE_HOLD
             && !self.stream.is_closed()
     }
 
@@ -405,7 +417,7 @@ impl Session {
                 }
                 None => {
                     self.connection.forget_view();
-                    let _waiting = self.connection.server.unsent.wait(output.capacity());
+                    let _waiting = is_unbudgeted.then(|| self.connection.server.unsent.wait(output.capacity()));
                     self.connection.wait_for_client(false, timeout, write).await
                 }
             }
