@@ -78,7 +78,7 @@ pub use tree::naming_context::NamingContext;
 pub use tree::scope::Scope;
 pub use tree::stamp::generalized_time;
 pub use tree::virtuals::Virtuals;
-pub use tree::well_known::SUBSCHEMA_DN;
+pub use tree::well_known::{EXCLUDE_ALL, SUBSCHEMA_DN};
 pub use whole::consistency::CheckReport;
 pub use whole::incoming::{Incoming, Placed};
 pub use whole::index_range::IndexRange;

@@ -1,5 +1,6 @@
 //! Loads of LDIF as people write and save it, and dumps for other programs.
 
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output, Stdio};
 
@@ -260,6 +261,32 @@ fn u103_hashing_shows_its_progress_without_a_terminal() {
     eventually(node, |_| std::fs::read_to_string(&progress).unwrap().contains(" of 9,000 passwords"));
     child.kill().unwrap();
     child.wait().unwrap();
+}
+
+#[test]
+fn a_load_that_stops_while_it_waits_for_input_gives_the_reason() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["config", "set", "password.scheme", "{SSHA}"]);
+    let mut load = bindery(&["load", "-", "--data"]);
+    let mut load =
+        load.arg(node.data()).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut input = load.stdin.take().unwrap();
+    // The comment pushes the last batch of entries through the buffers, and completes no other.
+    let ldif = people(1_100).replace(HASH, "clear") + &"# padding\n".repeat(20_000);
+    // The command may have ended already.
+    let _ = input.write_all(ldif.as_bytes());
+    wait_until("the load has stopped", || load.try_wait().unwrap().is_some());
+    fails(&load.wait_with_output().unwrap(), "more than 1000 clear passwords");
+}
+
+#[test]
+fn a_load_takes_the_name_that_excludes_all_collective_attributes() {
+    let excluded =
+        |uid| person(uid, HASH).replace("\nuid:", "\ncollectiveExclusions: excludeAllCollectiveAttributes\nuid:");
+    let cluster = loaded(single(), &format!("{TOP}{}", excluded("ada")));
+    load(&cluster.nodes[0], &excluded("bob"));
+    assert_eq!(found(&cluster.nodes[0], "(collectiveExclusions=2.5.18.0)"), Some(2));
 }
 
 #[test]

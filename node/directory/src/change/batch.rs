@@ -36,6 +36,8 @@ pub(crate) struct Batch {
 
     /// Set by a command that wants the digests recorded once it has been applied.
     pub(crate) digest_wanted: bool,
+    /// Whether a bulk load has begun in this batch.
+    pub(crate) began_load: bool,
     /// The work on references that the current command may still do.
     pub(super) repair_budget: usize,
     /// The connection of the current command's client.
@@ -103,6 +105,7 @@ impl Batch {
             state,
             deltas,
             digest_wanted: false,
+            began_load: false,
             repair_budget: 0,
             peer: None,
             passed: None,

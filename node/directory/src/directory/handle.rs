@@ -66,6 +66,8 @@ struct Shared {
     /// True while a snapshot writer exists. A sender may time out and retry while the first writer
     /// is still finishing, and both writers would use the same file.
     installing: Mutex<bool>,
+    /// The last bulk load whose commit found no store here.
+    missed_load: Mutex<Option<u64>>,
     current: ArcSwap<Version>,
 }
 
@@ -119,6 +121,7 @@ impl Directory {
             options,
             usable: FairMutex::new(true),
             installing: Mutex::default(),
+            missed_load: Mutex::default(),
             current: ArcSwap::from_pointee(version),
         })))
     }
@@ -264,12 +267,16 @@ impl Directory {
             return Err(StoreError::Corrupt { block, what }.into());
         }
         let (replies, switch) = ran?;
-        let Batch { mut txn, config, state, deltas, .. } = batch;
+        let Batch { mut txn, config, state, deltas, began_load, .. } = batch;
         let backlog = deltas.finish(&mut txn)?;
         let store = Published::new(txn.commit(&label(state.applied))?, backlog);
         let view = ReadView::new(store, config, version.view.caches.clone(), &state);
         let load_of = |state: &State| state.load.as_ref().map(|load| load.index);
-        let gave_up = load_of(&version.state).is_some() && load_of(&version.state) != load_of(&state);
+        let gave_up = match load_of(&version.state) {
+            // In a replay, the store of such a load may be there already.
+            None => began_load && state.load.is_none(),
+            before => before != load_of(&state),
+        };
         let next = Version { store: version.store.clone(), view, state };
         if gave_up {
             load_store::forget(&self.0.files, &self.0.folder, self.0.options.install_store(), &next.state)?;
@@ -284,6 +291,7 @@ impl Directory {
         let present = (version.view.store(), &version.state);
         let options = self.0.options.install_store();
         if !load_store::prepare_switch(&self.0.files, &self.0.folder, options, present, switch)? {
+            *self.0.missed_load.lock() = Some(switch.load);
             return Ok(false);
         }
         self.switch_locked(Source::Load, usable)?;
@@ -471,9 +479,10 @@ impl Directory {
     }
 
     /// Returns the log index of the `LoadBegin` of the bulk load in progress, as of the applied
-    /// position.
+    /// position. A load whose commit this node cannot apply has ended too.
     pub fn load_under_way(&self) -> Option<u64> {
-        self.0.current.load().state.load.as_ref().map(|load| load.index)
+        let load = self.0.current.load().state.load.as_ref().map(|load| load.index);
+        load.filter(|load| *self.0.missed_load.lock() != Some(*load))
     }
 
     /// Returns whether a bulk load's store awaits its log entry. Only then can

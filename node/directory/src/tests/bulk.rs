@@ -425,6 +425,33 @@ fn a_staged_load_survives_a_restart_and_a_node_without_it_stops_at_the_commit() 
     assert_eq!(dump(&other.settled()), dump(&node.settled()));
 }
 
+#[test]
+fn a_partial_store_makes_room_for_the_snapshot_that_replaces_it() {
+    let mut node = Node::founded();
+    let made = make(&mut node, &people(10), 1);
+    let mut writer = node.directory.begin_load(made.terms.position.index).unwrap();
+    writer.chunk(&made.bytes[..made.bytes.len() / 2]).unwrap();
+    let commit = node.entry(made.commit().to_payload().unwrap());
+    assert!(node.directory.apply(&[commit]).unwrap().is_empty());
+    assert!(!node.directory.has_staged_load().unwrap());
+    assert_eq!(node.directory.load_under_way(), None, "the builder must close the file");
+}
+
+#[test]
+fn a_replay_of_a_whole_aborted_load_removes_its_store() {
+    let mut node = Node::founded();
+    let made = make(&mut node, &people(10), 1);
+    made.receive(&node.directory).unwrap();
+    let abort = node.entry(bulk_load::prepare_abort(made.terms.position.index).to_payload().unwrap());
+    let Node { directory, folder, mut log, .. } = node;
+    log.push(abort);
+    drop(directory);
+    let directory = open(folder.path());
+    assert!(directory.has_staged_load().unwrap());
+    directory.apply(&log).unwrap();
+    assert!(!directory.has_staged_load().unwrap());
+}
+
 /// Fails to open the staging store with this error number, unless it is 0.
 struct Failing(AtomicI32);
 

@@ -7,4 +7,4 @@ pub(crate) const EXTENSIBLE_OBJECT: &str = "1.3.6.1.4.1.1466.101.120.111";
 pub const SUBSCHEMA_DN: &str = "cn=Subschema";
 
 /// The value of `collectiveExclusions` that excludes everything, by name and by OID.
-pub(crate) const EXCLUDE_ALL: [&[u8]; 2] = [b"excludeAllCollectiveAttributes", b"2.5.18.0"];
+pub const EXCLUDE_ALL: [&[u8]; 2] = [b"excludeAllCollectiveAttributes", b"2.5.18.0"];

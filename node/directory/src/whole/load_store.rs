@@ -122,6 +122,11 @@ pub(crate) fn prepare_switch(
     }
     let store = match open(files, folder, options) {
         Ok((store, mark)) if mark == Some((switch.load, switch.digest)) => store,
+        Ok((store, None)) => {
+            // The snapshot that replaces it needs the space.
+            drop(store);
+            return install::remove(&**files, folder, Source::Load).map(|()| false);
+        }
         Ok(_) => return Ok(false),
         // A bad sector would stop every replay here, whereas another node may have a copy.
         Err(StoreError::Io { source, .. }) if source.raw_os_error() == Some(EIO) => return Ok(false),

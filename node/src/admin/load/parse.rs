@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bindery_directory::command::{Add, AttributeValues};
-use bindery_directory::{IdMagic, Settings};
+use bindery_directory::{EXCLUDE_ALL, IdMagic, Settings};
 use bindery_model::entry::AttributeDescription;
 use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, LdifErrorKind, Record};
 use bindery_model::password::{self, MAX_CLEAR_BYTES};
@@ -130,7 +130,12 @@ impl<'a> Interpreter<'a> {
             }
         }
         let mut clear = Vec::new();
-        for (at, line) in lines.iter().enumerate() {
+        for (at, line) in lines.iter_mut().enumerate() {
+            // No schema defines this name, so apply accepts only its OID.
+            let [by_name, by_oid] = EXCLUDE_ALL;
+            if line.value.eq_ignore_ascii_case(by_name) && names(line.description, COLLECTIVE_EXCLUSIONS) {
+                line.value = by_oid.into();
+            }
             if let Some(why) = self.invisible_fault(line) {
                 let what = format!("the value of {} {why}", line.description);
                 return Err(Fault::Entry(Problem { line: line.line, dn: dn.into_owned(), what }));
@@ -281,6 +286,7 @@ impl From<LdifError> for Fault {
 const USER_PASSWORD: [&str; 2] = ["userPassword", "2.5.4.35"];
 /// Computed too, and part of what `ldapsearch +` exports.
 const COLLECTIVE_SUBENTRIES: [&str; 2] = ["collectiveAttributeSubentries", "2.5.18.12"];
+const COLLECTIVE_EXCLUSIONS: [&str; 2] = ["collectiveExclusions", "2.5.18.7"];
 const MEMBER_OF: [&str; 2] = ["memberOf", "1.2.840.113556.1.2.102"];
 
 /// Returns whether `description` matches one of `spellings`, ignoring attribute options. The

@@ -199,6 +199,7 @@ pub(crate) fn begin(batch: &mut Batch, context: &Context, begin: LoadBegin) -> R
     }
     let ends_us = lease_end(batch, begin.lease_us)?;
     set(batch, Some(LoadUnderWay { index: context.position.index, ends_us, loader: begin.loader }))?;
+    batch.began_load = true;
     let first_id = if keeps { FIRST_ENTRY_ID } else { batch.state.next_id };
     let begun = LoadBegun {
         term: context.position.term,

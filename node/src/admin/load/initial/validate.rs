@@ -113,6 +113,8 @@ pub fn run(
     if let Some(halt) = work.end_of_fault() {
         return Err(halt);
     }
+    // A cancellation cuts the input off, which is then not the reason.
+    work.check()?;
     read?;
     let checked = checked?;
     joined?;
