@@ -38,6 +38,13 @@ pub(crate) fn check_values(
             format!("attribute {name}: the option {option} {why}"),
         ));
     }
+    // The server acts on these, and each must have one meaning.
+    if !values.is_empty()
+        && description.options.iter().any(|option| option != "binary")
+        && (attribute.is_operational() || view.schema().object_class_attribute() == Some(attribute.id))
+    {
+        return Err(OpError::new(OpErrorKind::UndefinedAttributeType, format!("attribute {name} takes no options")));
+    }
     check_delegations(attribute, values, view.schema())?;
     for (index, value) in values.iter().enumerate() {
         let is_valid = |value: &[u8]| attribute.syntax.validate(value).is_ok();
@@ -45,7 +52,9 @@ pub(crate) fn check_values(
             let why = format!("attribute {name}, value {}: begins or ends with a space; remove it", index + 1);
             return Err(OpError::new(OpErrorKind::InvalidAttributeSyntax, why));
         }
-        attribute.syntax.validate_x509(value).map_err(|error| {
+        // Apply takes an empty value for the stand-in of an attribute that is out of line.
+        let checked = if value.is_empty() { attribute.syntax.validate(value) } else { Ok(()) };
+        checked.and_then(|()| attribute.syntax.validate_x509(value)).map_err(|error| {
             OpError::new(OpErrorKind::InvalidAttributeSyntax, format!("attribute {name}, value {}: {error}", index + 1))
         })?;
     }

@@ -4,7 +4,7 @@
 //! of a deleted account. Numbers that entries already have are skipped.
 
 use super::batch::Batch;
-use crate::command::Add;
+use crate::command::{Add, OPTIONS_LEVEL};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::index::posting;
 use crate::index::record::{Kind, record_key};
@@ -57,6 +57,22 @@ fn only_number(values: &[Vec<u8>]) -> Option<u64> {
     std::str::from_utf8(value).ok()?.parse().ok()
 }
 
+/// Turns each increment by one into the replace that it stands for, if its result lies in a range.
+fn spell_out_increments(batch: &Batch, steps: &mut [Modification], pool: &Entry) {
+    for at in 0..steps.len() {
+        let (earlier, step) = (&steps[..at], &steps[at]);
+        if step.op == ModOp::Increment
+            && step.values == [b"1"]
+            && let Some(range) = batch.range_of(step.description.id).map(|at| &batch.config.id_ranges[at])
+            && let Some(next) = pool.get(&step.description).and_then(|own| only_number(&own.values)?.checked_add(1))
+            && (range.first.into()..=range.last.into()).contains(&next)
+            && earlier.iter().all(|other| other.description != step.description)
+        {
+            (steps[at].op, steps[at].values) = (ModOp::Replace, vec![next.to_string().into_bytes()]);
+        }
+    }
+}
+
 impl Allocation {
     /// Replaces the magic values in a new entry.
     pub(super) fn for_add(batch: &mut Batch, add: &mut Add) -> Result<Allocation, Stop> {
@@ -86,6 +102,9 @@ impl Allocation {
         let config = batch.config.clone();
         let mut classes = config.schema.object_class_attribute().into_iter().flat_map(|id| entry.values_of(id));
         let is_pool = classes.any(|class| class.eq_ignore_ascii_case(b"sambaUnixIdPool"));
+        if is_pool && batch.state.feature_level >= OPTIONS_LEVEL {
+            spell_out_increments(batch, steps, entry);
+        }
         for step in steps.iter_mut().filter(|step| matches!(step.op, ModOp::Add | ModOp::Replace)) {
             let Some(at) = batch.range_of(step.description.id) else { continue };
             if is_pool

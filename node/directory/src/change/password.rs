@@ -5,6 +5,7 @@
 use super::batch::Batch;
 use super::context::Context;
 use crate::access::{Identity, Rights};
+use crate::command::OPTIONS_LEVEL;
 use crate::error::{OpError, Stop};
 use crate::password_policy::{AccountState, DISABLED, PasswordPolicy, PasswordRefusal, governing};
 use crate::settings::{CONFORMANCE_LEVEL, RELATIONS_LEVEL};
@@ -33,7 +34,10 @@ pub(crate) const ACCOUNT_ATTRIBUTES: [&str; 12] = [
 
 /// Returns the policy that will govern `entry` once it is stored.
 fn policy_of(batch: &Batch, entry: &Entry) -> Result<Option<PasswordPolicy>, Stop> {
-    let own = batch.config.schema.attribute_id(b"pwdPolicySubentry").and_then(|id| entry.values_of(id).next());
+    let own = batch.config.schema.attribute_id(b"pwdPolicySubentry").and_then(|id| match batch.state.feature_level {
+        OPTIONS_LEVEL.. => entry.plain_values(id).first().map(Vec::as_slice),
+        _ => entry.values_of(id).next(),
+    });
     let found = governing(&batch.txn, &batch.config, own)?;
     let note_success_s = batch.config.settings.in_force().note_success_s.unwrap_or(0);
     Ok(found.map(|(_, policy)| PasswordPolicy { note_success_s, ..policy }))

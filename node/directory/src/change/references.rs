@@ -159,7 +159,7 @@ impl Batch {
         let Some(uids) = self.current_index(uid)? else { return Ok(None) };
         for other in posting::read(&self.txn, uids, &record_key(Kind::Equality, &uid_key), 0)?.iter_from(0) {
             let is_key = |own| reference.rule.normalize(own, &schema).is_ok_and(|own| own == key);
-            let entry = stored::load(&self.txn, other)?.entry;
+            let Some(Loaded { entry, .. }) = stored::load_listed(&self.txn, other)? else { continue };
             if entry.values_of(uid).any(is_key) && self.shares_context(repair, other)? {
                 return Ok(Some(true));
             }
@@ -249,7 +249,7 @@ impl Batch {
         if stale.reference.link == Link::Uid && !self.shares_context(repair, id)? {
             return Ok(true);
         }
-        let loaded = stored::load(&self.txn, id)?;
+        let Some(loaded) = stored::load_listed(&self.txn, id)? else { return Ok(true) };
         let (mut steps, is_finished) = self.steps(repair, stale, id, &loaded)?;
         let Some(description) = steps.first().map(|step| step.description.clone()) else { return Ok(true) };
         let mut written = self.write_steps(context, repair, id, loaded, steps.clone());

@@ -11,13 +11,18 @@ use crate::command::PROTOCOL_LEVEL;
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::history::Cause;
 use crate::settings::PHOTOS_LEVEL;
+use crate::tree::name;
+use crate::tree::out_of_line::{self, Large};
 use crate::tree::stored::{self, Loaded};
-use crate::tree::{name, out_of_line};
 use bindery_model::SchemaViolation;
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::entry::{Attribute, AttributeDescription, Entry};
 use bindery_model::modify::{Leniency, ModOp, Modification, apply_leniently};
 use bindery_model::schema::{AttrId, AttributeType, ObjectClassId, Schema};
+
+/// The size to which an account can grow an entry, about two million members. A delete reads the
+/// whole entry into memory on every node, and again at each start if that has killed the node.
+const GROWN_BYTES_MAX: u64 = 128 << 20;
 
 /// A modification that has been computed but not written.
 pub(super) struct Rewrite {
@@ -77,6 +82,25 @@ impl Rewrite {
             validate::require_rdn_values(&self.entry, &rdn, &batch.config.schema)?;
         }
         check_changed(batch, self.id, &self.old, &self.entry, &self.large)
+    }
+
+    /// Refuses to grow the entry beyond [`GROWN_BYTES_MAX`].
+    pub(super) fn require_bounded(&self) -> Result<(), OpError> {
+        // One request and the limit of the record bound any other entry.
+        if self.old.large.is_empty() {
+            return Ok(());
+        }
+        let bytes = |entry: &Entry, large: &[Large]| {
+            let in_line = entry.attributes.iter().flat_map(|own| &own.values).map(|value| value.len() as u64);
+            in_line.chain(large.iter().map(|(_, size)| size.bytes)).sum::<u64>()
+        };
+        let mut kept = self.old.large.clone();
+        modify_large::resize(&mut kept, &self.large);
+        if bytes(&self.entry, &kept) > GROWN_BYTES_MAX.max(bytes(&self.old.entry, &self.old.large)) {
+            let what = format!("only the administrator can make an entry larger than {} MiB", GROWN_BYTES_MAX >> 20);
+            return Err(OpError::new(OpErrorKind::AdminLimitExceeded, what));
+        }
+        Ok(())
     }
 
     /// Writes the entry, or refuses it before the first write if it is too large. `repair` is the

@@ -19,7 +19,7 @@ pub const ENTRIES_MAX: usize = 1000;
 pub const COMMAND_BYTES_MAX: usize = 20 << 20;
 /// The highest feature level that this release can apply. Each command states the level that it
 /// needs, and every node refuses it while the replicated level is lower.
-pub const FEATURE_LEVEL: u32 = 8;
+pub const FEATURE_LEVEL: u32 = 9;
 /// The feature level from which apply knows transactions, the controls of writes, and all of
 /// slapd's access rules.
 pub const PROTOCOL_LEVEL: u32 = 4;
@@ -27,6 +27,9 @@ pub const PROTOCOL_LEVEL: u32 = 4;
 pub const LOCKS_LEVEL: u32 = 6;
 /// The feature level from which apply honours [`Once::follows`].
 pub const CHAINS_LEVEL: u32 = 8;
+/// The feature level from which an account's state ignores attribute options. It also corrects a
+/// few results.
+pub const OPTIONS_LEVEL: u32 = 9;
 
 /// A change to the directory.
 #[derive(Clone, PartialEq, Message)]

@@ -26,8 +26,8 @@ pub use entry::{
     WriteControls,
 };
 pub use envelope::{
-    CHAINS_LEVEL, COMMAND_BYTES_MAX, Command, ENTRIES_MAX, FEATURE_LEVEL, LOCKS_LEVEL, Once, Operation, PROTOCOL_LEVEL,
-    Requester, Transaction,
+    CHAINS_LEVEL, COMMAND_BYTES_MAX, Command, ENTRIES_MAX, FEATURE_LEVEL, LOCKS_LEVEL, OPTIONS_LEVEL, Once, Operation,
+    PROTOCOL_LEVEL, Requester, Transaction,
 };
 pub use index::{BuildRange, IndexBuild, IndexChange, PostingList};
 pub use log_entry::{Body, LogEntry, Stamp};

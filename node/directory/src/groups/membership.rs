@@ -147,7 +147,11 @@ impl<'a, R: Records> Groups<'a, R> {
         if let Some(groups) = self.remembered.borrow().get(&id) {
             return Ok(groups.clone());
         }
-        let groups = Rc::new(self.with_member(id, |member| self.of(member))?);
+        let GroupSource { records, schema, .. } = self.source;
+        let groups = full_entry::read_if_present(records, schema, id, |values| {
+            self.of(&Member { id: Some(id), dn: &|| self.dn(id), values })
+        })?;
+        let groups = Rc::new(groups.unwrap_or_default());
         let mut remembered = self.remembered.borrow_mut();
         // If a full map were emptied, a walk over more groups would never find one in it.
         if remembered.len() < REMEMBERED_MAX {
@@ -341,9 +345,14 @@ impl<'a, R: Records> Groups<'a, R> {
             kind.rule.normalize(kind.rule.split_optional_uid(value).0, schema).is_ok_and(|own| own == key)
         };
         for group in groups.iter_from(0) {
-            if full_entry::read(records, schema, group, |entry| Ok(entry.any_starting(&test, key, is_key)))? {
-                found.push(group);
-            }
+            let lists =
+                full_entry::read_if_present(
+                    records,
+                    schema,
+                    group,
+                    |entry| Ok(entry.any_starting(&test, key, is_key)),
+                )?;
+            found.extend((lists == Some(true)).then_some(group));
         }
         Ok(IdSet::from_sorted(found))
     }

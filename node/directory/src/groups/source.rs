@@ -21,7 +21,8 @@ const CLASSES_READ_MAX: u64 = 4;
 
 /// The parts of a version that membership depends on.
 pub(crate) struct GroupSource<'a, R> {
-    /// In a transaction, pending index changes must have been written.
+    /// In a transaction, the index changes of earlier commands must have been written. During a
+    /// tree delete, the indexes still list the groups that it has removed.
     pub(crate) records: &'a R,
     pub(crate) schema: &'a Schema,
     pub(crate) contexts: &'a [NamingContext],
@@ -111,6 +112,9 @@ impl<R: Records> GroupSource<'_, R> {
     ) -> Result<bool, DirectoryError> {
         let GroupSource { records, schema, .. } = *self;
         let test = AttributeTest::of(kind.attribute, schema);
-        full_entry::read(records, schema, group, |entry| Ok(entry.any_value(&test, &mut |_, value| visit(value))))
+        let listed = full_entry::read_if_present(records, schema, group, |entry| {
+            Ok(entry.any_value(&test, &mut |_, value| visit(value)))
+        })?;
+        Ok(listed == Some(true))
     }
 }

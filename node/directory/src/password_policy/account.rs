@@ -3,7 +3,7 @@
 
 use super::policy::PasswordPolicy;
 use crate::access::{Identity, require_known};
-use crate::command::PROTOCOL_LEVEL;
+use crate::command::{OPTIONS_LEVEL, PROTOCOL_LEVEL};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::settings::Configuration;
 use crate::tree::dit::{self, Resolved};
@@ -83,11 +83,8 @@ impl AccountState {
     }
 
     /// Reads the state from a stored entry.
-    fn of_stored(entry: &StoredEntry<'_>, schema: &Schema) -> AccountState {
-        AccountState::read(|name| match schema.attribute_id(name.as_bytes()) {
-            Some(id) => entry.values_of(id).collect(),
-            None => Vec::new(),
-        })
+    fn of_stored(entry: &StoredEntry<'_>, config: &Configuration) -> AccountState {
+        AccountState::read(|name| governing_values(entry, name, config))
     }
 
     /// Clears the failed attempts and the resulting lock.
@@ -132,6 +129,16 @@ impl AccountState {
     }
 }
 
+/// Returns the values of `name` that count for an account. Locks and unlocks write only the
+/// attribute without options, so no other may override it.
+fn governing_values<'a>(entry: &StoredEntry<'a>, name: &str, config: &Configuration) -> Vec<&'a [u8]> {
+    match config.schema.attribute_id(name.as_bytes()) {
+        Some(id) if config.feature_level >= OPTIONS_LEVEL => entry.plain_values(id).collect(),
+        Some(id) => entry.values_of(id).collect(),
+        None => Vec::new(),
+    }
+}
+
 /// An account whose state matters to a bind, because it has a password policy, logins are
 /// recorded, or it is disabled.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -161,7 +168,7 @@ pub(crate) fn governing(
     };
     let Some(name) = name else { return Ok(None) };
     let Resolved::Found { id } = dit::resolve(records, settings.naming_contexts(), name)? else { return Ok(None) };
-    let policy = stored(records, id, |entry| PasswordPolicy::read(&entry, schema))?;
+    let policy = stored(records, id, |entry| PasswordPolicy::read(&entry, config))?;
     let idles_from_creation = config.feature_level >= PROTOCOL_LEVEL;
     Ok(policy.flatten().map(|policy| (id, PasswordPolicy { idles_from_creation, ..policy })))
 }
@@ -173,15 +180,13 @@ pub(crate) fn account(
     config: &Configuration,
     id: u64,
 ) -> Result<Option<Account>, DirectoryError> {
-    let Configuration { schema, settings, .. } = config;
-    let subentry = schema.attribute_id(b"pwdPolicySubentry");
     let found = stored(records, id, |entry| {
-        let own = subentry.and_then(|subentry| entry.values_of(subentry).next()).map(<[u8]>::to_vec);
-        (own, AccountState::of_stored(&entry, schema))
+        let own = governing_values(&entry, "pwdPolicySubentry", config).first().map(|own| own.to_vec());
+        (own, AccountState::of_stored(&entry, config))
     })?;
     let Some((own, state)) = found else { return Ok(None) };
     let governing = governing(records, config, own.as_deref())?;
-    let note_success_s = settings.in_force().note_success_s.unwrap_or(0);
+    let note_success_s = config.settings.in_force().note_success_s.unwrap_or(0);
     if governing.is_none() && note_success_s == 0 && !state.disabled {
         return Ok(None);
     }

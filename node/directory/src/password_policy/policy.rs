@@ -1,8 +1,9 @@
 //! Reads a password policy from a `pwdPolicy` entry (5.2).
 
 use super::{HISTORY_MAX, TIMES_MAX};
+use crate::command::OPTIONS_LEVEL;
+use crate::settings::Configuration;
 use bindery_model::entry_codec::StoredEntry;
-use bindery_model::schema::Schema;
 
 /// A password policy. Durations are in seconds. An absent duration, length or count is read as 0,
 /// which turns that feature or limit off.
@@ -100,10 +101,12 @@ impl Default for PasswordPolicy {
 
 impl PasswordPolicy {
     /// Reads the policy from `entry`. Returns `None` if the entry is not a `pwdPolicy`.
-    pub(crate) fn read(entry: &StoredEntry<'_>, schema: &Schema) -> Option<PasswordPolicy> {
+    pub(crate) fn read(entry: &StoredEntry<'_>, config: &Configuration) -> Option<PasswordPolicy> {
+        let schema = &config.schema;
         let class = schema.object_class("pwdPolicy")?.id;
+        let counts = |own| own == class || config.feature_level >= OPTIONS_LEVEL && schema.is_subclass(own, class);
         let is_policy = |name: &[u8]| {
-            std::str::from_utf8(name).is_ok_and(|name| schema.object_class(name).is_some_and(|own| own.id == class))
+            std::str::from_utf8(name).is_ok_and(|name| schema.object_class(name).is_some_and(|own| counts(own.id)))
         };
         if !entry.values_of(schema.attribute_id(b"objectClass")?).any(is_policy) {
             return None;

@@ -82,9 +82,12 @@ impl ReadView {
 
     fn collection(&self, mut entry: Entry, dn: String) -> Option<Collection> {
         let schema = &*self.config.schema;
-        let class = schema.object_class_id(b"collectiveAttributeSubentry")?;
-        let is_class = |name: &&[u8]| schema.object_class_id(name).is_some_and(|own| schema.is_subclass(own, class));
-        entry.values_of(schema.object_class_attribute()?).find(is_class)?;
+        for class in ["subentry", "collectiveAttributeSubentry"] {
+            let class = schema.object_class_id(class.as_bytes())?;
+            let is_class =
+                |name: &&Vec<u8>| schema.object_class_id(name).is_some_and(|own| schema.is_subclass(own, class));
+            entry.plain_values(schema.object_class_attribute()?).iter().find(is_class)?;
+        }
         let text = String::from_utf8_lossy(entry.values_of(schema.attribute_id(b"subtreeSpecification")?).next()?);
         let specification = SubtreeSpecification::parse(&text, &Name::parse(&dn, schema).ok()?.norm.parent()?, schema);
         entry.attributes.retain(|own| schema.attribute_by_id(own.description.id).is_some_and(|own| own.collective));

@@ -181,8 +181,7 @@ impl ReadView {
             return Ok(None);
         };
         let rights = self.asker(&Identity::Anonymous).on_named(id, name)?;
-        let password =
-            schema.attribute_id(b"userPassword").filter(|own| rights.bounds(*own, &[]).ever.has(Rights::AUTH));
+        let password = schema.attribute_id(b"userPassword");
         let mut has_account = settings.password_policy().is_some() || settings.in_force().note_success_s.is_some();
         let telling = [b"pwdPolicySubentry", DISABLED.as_bytes()].map(|name| schema.attribute_id(name));
         let parent = self.with_entry(id, |entry| {

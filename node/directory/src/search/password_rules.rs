@@ -4,6 +4,8 @@ use crate::access::Identity;
 use crate::error::DirectoryError;
 use crate::password_policy::{ContentRules, PasswordPolicy, QualityCheck, governing};
 use crate::state::view::ReadView;
+use crate::tree::full_entry;
+use bindery_model::filter::{AttributeTest, EntryValues};
 
 /// The number of policies that a review examines. Directories have a handful.
 const POLICIES_MAX: usize = 1_000;
@@ -18,10 +20,17 @@ pub struct Checker {
 }
 
 impl ReadView {
-    /// Returns the inline values of an attribute of entry `id`, without checking access.
+    /// Returns the values of an attribute of entry `id`, without checking access.
     pub fn stored_values(&self, id: u64, attribute: &str) -> Result<Vec<Vec<u8>>, DirectoryError> {
-        let Some(attribute) = self.config.schema.attribute_id(attribute.as_bytes()) else { return Ok(Vec::new()) };
-        Ok(self.with_entry(id, |entry| entry.values_of(attribute).map(<[u8]>::to_vec).collect())?.unwrap_or_default())
+        let (schema, mut values) = (&self.config.schema, Vec::new());
+        let Some(attribute) = schema.attribute_id(attribute.as_bytes()) else { return Ok(values) };
+        full_entry::read_if_present(&self.store, schema, id, |entry| {
+            Ok(entry.any_value(&AttributeTest::of(attribute, schema), &mut |own, value| {
+                values.extend((own == attribute).then(|| value.to_vec()));
+                false
+            }))
+        })?;
+        Ok(values)
     }
 
     /// Returns the entry id of the policy for an account whose `pwdPolicySubentry` is `own`.
@@ -37,7 +46,7 @@ impl ReadView {
         };
         let (module, argument) = (text("pwdCheckModule")?, text("pwdCheckModuleArg")?);
         let switch = text("pwdUseCheckModule")?.map(|value| value.eq_ignore_ascii_case("TRUE"));
-        let policy = self.with_entry(id, |entry| PasswordPolicy::read(&entry, &self.config.schema))?.flatten();
+        let policy = self.with_entry(id, |entry| PasswordPolicy::read(&entry, &self.config))?.flatten();
         let Some(policy) = policy.filter(|_| switch.unwrap_or(module.is_some() || argument.is_some())) else {
             return Ok(Checker::default());
         };
@@ -82,7 +91,7 @@ impl ReadView {
 
     fn count_password_policies(&self, counts: fn(&PasswordPolicy) -> bool) -> Result<usize, DirectoryError> {
         self.password_policy_ids()?.into_iter().try_fold(0, |count, id| {
-            let policy = self.with_entry(id, |entry| PasswordPolicy::read(&entry, &self.config.schema))?.flatten();
+            let policy = self.with_entry(id, |entry| PasswordPolicy::read(&entry, &self.config))?.flatten();
             Ok(count + usize::from(policy.as_ref().is_some_and(counts)))
         })
     }

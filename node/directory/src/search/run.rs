@@ -357,7 +357,9 @@ impl Run<'_, '_> {
             return Ok(None);
         }
         let shown = Shown { id, entry, stored_bytes: self.entry_bytes, rights: &rights, is_deleted: false };
-        if !self.exact {
+        // An index may list an entry among the referrals that is none, such as one with
+        // `objectClass;x-a: referral`. It is a candidate whatever the filter says.
+        if !self.exact || self.referrals.and_then(|own| own.ids.as_ref()).is_some_and(|ids| ids.contains(id)) {
             let mut left = LOOKS_MAX;
             let outcome = self.presenter.evaluate(&shown, || parent.dn_of_child(entry.rdn()), &mut left)?;
             self.looks += LOOKS_MAX - left;

@@ -93,7 +93,8 @@ impl ReadView {
         Ok(IdSet::from_sorted(Vec::from_iter(found)))
     }
 
-    /// Returns whether `entry` is of the kind that `special` describes.
+    /// Returns whether `entry` is of the kind that `special` describes. The index also lists
+    /// classes under an attribute option, but the schema check has never seen those.
     pub(crate) fn is_special(&self, special: &Special, id: u64, entry: &StoredEntry<'_>) -> bool {
         let is_class = |value: &[u8]| {
             let own = self.config.schema.object_class_id(value);
@@ -101,6 +102,6 @@ impl ReadView {
         };
         special.ids.as_ref().is_none_or(|ids| ids.contains(id))
             && entry.has(special.mark)
-            && entry.values_of(special.object_class).any(is_class)
+            && entry.plain_values(special.object_class).any(is_class)
     }
 }

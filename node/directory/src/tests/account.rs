@@ -1,9 +1,9 @@
 //! Tests how apply maintains the state of accounts under a password policy.
 
 use super::*;
-use crate::change::op::account;
+use crate::change::op::{account, schema_add};
 use crate::command::ChangeKind::{Add, Delete, Replace};
-use crate::command::{BindVerdict, Operation, PasswordEvent, SetSetting};
+use crate::command::{BindVerdict, OPTIONS_LEVEL, Operation, PasswordEvent, SetSetting};
 use crate::error::OpErrorKind::{ConstraintViolation, InsufficientAccess};
 use std::assert_matches;
 
@@ -222,6 +222,50 @@ fn the_last_login_is_recorded_even_without_a_policy() {
     node.time_us += 60 * 1_000_000;
     assert!(tried(&mut node, ADA, PasswordEvent::Login).admitted);
     assert_eq!(node.values(ADA, "pwdLastSuccess"), noted);
+}
+
+#[test]
+fn a_value_under_an_option_does_not_override_a_lock() {
+    let mut node = Node::new();
+    let entry: [(&str, &[&str]); _] = [("objectClass", &["account"]), ("nsAccountLock;x-a", &["FALSE"])];
+    assert_eq!(kind(node.add(ADA, &entry)), OpErrorKind::UndefinedAttributeType);
+    node.block(ExistingMode::Error, &[(ADA, &entry)]);
+    node.modify(ADA, &[(Replace, "nsAccountLock", &["TRUE"])]).unwrap();
+    for (level, is_locked) in [(OPTIONS_LEVEL - 1, false), (OPTIONS_LEVEL, true)] {
+        node.raise_to(level);
+        assert_eq!(tried(&mut node, ADA, PasswordEvent::Login).locked, is_locked);
+    }
+}
+
+#[test]
+fn a_policy_may_have_a_subclass_and_long_rules() {
+    let mut node = Node::new();
+    node.raise_to(OPTIONS_LEVEL - 1);
+    let class = "objectclass ( 1.3.6.1.4.1.32473.1 NAME 'ownPolicy' SUP pwdPolicy AUXILIARY )";
+    node.run(schema_add::prepare(&node.view(), &ADMIN, class.to_owned()).unwrap()).unwrap();
+    let rules = format!("{}minQuality 3\n", "# A comment.\n".repeat(400));
+    let policy: [(&str, &[&str]); _] = [
+        ("objectClass", &["device", "ownPolicy", "pwdPolicyChecker"]),
+        ("pwdAttribute", &["userPassword"]),
+        ("pwdCheckQuality", &["2"]),
+        ("pwdCheckModuleArg", &[&rules]),
+    ];
+    node.add(POLICY, &policy).unwrap();
+    assert_eq!(node.view().password_policy_id(Some(POLICY.as_bytes())).unwrap(), None);
+    node.raise_to(OPTIONS_LEVEL);
+    let id = node.view().password_policy_id(Some(POLICY.as_bytes())).unwrap().unwrap();
+    assert!(node.view().password_checker(id).unwrap().rules.is_some());
+}
+
+#[test]
+fn a_rule_may_allow_logins_only_with_the_password_under_an_option() {
+    let mut node = Node::new();
+    node.raise_to(OPTIONS_LEVEL);
+    person(&mut node, ADA, &[("userPassword;x-app", &["{SSHA}app"])]).unwrap();
+    let rules = "access to attrs=userPassword;x-app by anonymous auth\naccess to * by users read";
+    let setting = SetSetting { name: "access.rules".into(), value: Some(rules.into()) };
+    node.run(Command::new(&ADMIN, Operation::SetSetting(setting))).unwrap();
+    assert_eq!(node.view().bind_target(ADA).unwrap().unwrap().passwords, [b"{SSHA}app"]);
 }
 
 #[test]

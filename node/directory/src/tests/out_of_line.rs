@@ -208,6 +208,16 @@ fn an_index_key_stays_while_another_attribute_produces_it() {
 }
 
 #[test]
+fn an_empty_value_is_refused_among_any_number_of_others() {
+    for count in [3, 300] {
+        let mut node = group(&members(0..1));
+        node.raise_to(crate::command::FEATURE_LEVEL);
+        node.modify(GROUP, &[(Add, "description", &strs(&members(0..count)))]).unwrap();
+        assert_eq!(kind(node.modify(GROUP, &[(Add, "description", &[""])])), OpErrorKind::InvalidAttributeSyntax);
+    }
+}
+
+#[test]
 fn long_values_are_stored_out_of_line() {
     let mut node = Node::new();
     let long = "x".repeat(100_000);

@@ -646,6 +646,23 @@ fn rfc3296_referral_objects() {
 }
 
 #[test]
+fn an_entry_that_only_looks_like_a_referral_must_match_the_filter() {
+    let mut node = people();
+    let eve = "uid=eve,ou=People,dc=example,dc=com";
+    let entry: [(&str, &[&str]); _] = [
+        ("objectClass", &["account", "extensibleObject"]),
+        ("objectClass;x-a", &["referral"]),
+        ("ref", &["ldap://x/"]),
+    ];
+    // Only loads and older versions store this.
+    assert_eq!(kind(node.add(eve, &entry)), OpErrorKind::UndefinedAttributeType);
+    node.block(ExistingMode::Error, &[(eve, &entry)]);
+    assert_eq!(names(&node, "(uid=u1)"), ["uid=u1"]);
+    assert_eq!(names(&node, "(uid=eve)"), ["uid=eve"]);
+    assert!(names(&node, "(uid=nobody)").is_empty());
+}
+
+#[test]
 fn an_index_on_a_computed_attribute_hides_nothing() {
     let mut node = people();
     let add = |node: &Node, attribute: &str| {

@@ -9,9 +9,11 @@ use crate::error::DirectoryError;
 use bindery_model::dn::NormDn;
 use bindery_model::entry_codec::{CodecError, StoredEntry};
 
-/// Bounds every walk towards the root, so that a corrupt store cannot cause an endless loop. It is
-/// far greater than the depth at which moving a subtree is refused.
+/// Bounds every walk towards the root, so that a corrupt store cannot cause an endless loop. A move
+/// does not know the height of its subtree, so many moves can exceed this. Apply must survive that.
 pub const DEPTH_MAX: usize = 100_000;
+/// Likewise bounds a DN. No request can name an entry whose DN is even nearly as long.
+const DN_TEXT_BYTES_MAX: usize = 16 << 20;
 
 /// Few DNs are longer than this.
 pub(crate) const USUAL_DN_BYTES: usize = 80;
@@ -125,22 +127,22 @@ pub fn is_within(records: &impl Records, id: u64, ancestor: u64) -> Result<bool,
             None => return Ok(false),
         }
     }
-    Err(DirectoryError::inconsistent(format!("entry {id} is deeper than {DEPTH_MAX} levels")))
+    Ok(false)
 }
 
 /// Returns the DN of `id` in its stored spelling, or `None` if the entry does not exist. Reads one
-/// entry per level.
+/// entry per level. Beyond [`DEPTH_MAX`] or [`DN_TEXT_BYTES_MAX`], the DN lacks its end.
 pub fn dn_text(records: &impl Records, id: u64) -> Result<Option<String>, DirectoryError> {
     let mut text = String::with_capacity(USUAL_DN_BYTES);
     let mut at = id;
     for _ in 0..=DEPTH_MAX {
-        if at == ROOT_ID {
-            return Ok(Some(text));
+        if at == ROOT_ID || text.len() > DN_TEXT_BYTES_MAX {
+            break;
         }
         let Some(parent) = append_rdn(records, at, &mut text)? else { return Ok(None) };
         at = parent;
     }
-    Err(DirectoryError::inconsistent(format!("entry {id} is deeper than {DEPTH_MAX} levels")))
+    Ok(Some(text))
 }
 
 /// Appends the RDN of `id` to a DN. Returns its parent, or `None` if the entry does not exist.

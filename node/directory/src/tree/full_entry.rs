@@ -122,10 +122,21 @@ pub(crate) fn read<R: Records, T>(
     id: u64,
     visit: impl FnOnce(&FullEntry<'_, R>) -> Result<T, DirectoryError>,
 ) -> Result<T, DirectoryError> {
+    let read = read_if_present(records, schema, id, visit)?;
+    read.ok_or_else(|| DirectoryError::inconsistent(format!("entry {id} is missing")))
+}
+
+/// Calls `visit` with the entry `id`, if it exists.
+pub(crate) fn read_if_present<R: Records, T>(
+    records: &R,
+    schema: &Schema,
+    id: u64,
+    visit: impl FnOnce(&FullEntry<'_, R>) -> Result<T, DirectoryError>,
+) -> Result<Option<T>, DirectoryError> {
     // A copy, because `visit` reads other pages.
-    let bytes = records.record(ID2ENTRY, &tables::id_key(id), <[u8]>::to_vec)?.unwrap_or_default();
+    let Some(bytes) = records.record(ID2ENTRY, &tables::id_key(id), <[u8]>::to_vec)? else { return Ok(None) };
     let entry = stored::parse(id, &bytes)?;
     let values = FullEntry::new(records, schema, id, &entry);
     let result = visit(&values)?;
-    values.failure().map_or(Ok(result), Err)
+    values.failure().map_or(Ok(Some(result)), Err)
 }

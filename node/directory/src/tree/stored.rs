@@ -33,6 +33,12 @@ pub(crate) fn load(records: &impl Records, id: u64) -> Result<Loaded, DirectoryE
     load_with(records, id, Loaded::decode)
 }
 
+/// Works like [`load`], for an id from an index. The index can outlast an entry, if a value could
+/// no longer be normalised when the entry was deleted.
+pub(crate) fn load_listed(records: &impl Records, id: u64) -> Result<Option<Loaded>, DirectoryError> {
+    records.record(ID2ENTRY, &tables::id_key(id), |_| ())?.map(|()| load(records, id)).transpose()
+}
+
 /// Works like [`load`], but may skip the types for which `is_read` is false.
 pub(crate) fn load_partly(
     records: &impl Records,

@@ -138,6 +138,11 @@ impl<'a> StoredEntry<'a> {
         self.attribute(id).flat_map(|attribute| attribute.values())
     }
 
+    /// Returns the values of the attribute of exactly this type that has no options.
+    pub fn plain_values(&self, id: AttrId) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        self.attribute(id).filter(|attribute| attribute.options.is_empty()).flat_map(|attribute| attribute.values())
+    }
+
     /// Returns whether the entry has an attribute of exactly this type.
     pub fn has(&self, id: AttrId) -> bool {
         self.attribute(id).next().is_some()

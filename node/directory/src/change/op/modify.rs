@@ -10,7 +10,9 @@ use crate::change::password;
 use crate::change::rewrite::Rewrite;
 use crate::change::unique::{Claims, Judged};
 use crate::change::{relax, validate};
-use crate::command::{AttributeValues, Change, ChangeKind, Command, Done, Modify, Operation, PROTOCOL_LEVEL};
+use crate::command::{
+    AttributeValues, Change, ChangeKind, Command, Done, Modify, OPTIONS_LEVEL, Operation, PROTOCOL_LEVEL,
+};
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::state::view::ReadView;
 use crate::tree::description::{attribute_type, parse_description};
@@ -119,6 +121,9 @@ fn apply_to(batch: &mut Batch, context: &Context, name: &Name, changes: Vec<Chan
     }
     password::modified(batch, context, id, (&rewrite.old.entry, &mut rewrite.entry), &rewrite.in_line)?;
     rewrite.validate(batch)?;
+    if context.identity != Identity::Admin && batch.state.feature_level >= OPTIONS_LEVEL {
+        rewrite.require_bounded()?;
+    }
     let old = Some((&name.norm, &rewrite.old));
     let judged = Judged { id, old, name: &name.norm, entry: &rewrite.entry, large: &rewrite.large };
     batch.require_unique(&judged, &mut Claims::default())?;

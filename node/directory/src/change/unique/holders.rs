@@ -136,7 +136,7 @@ impl<R: Records> Holders<'_, R> {
         if domain.filter.is_none() {
             return Ok(true);
         }
-        let mut loaded = stored::load(self.records, id)?;
+        let Some(mut loaded) = stored::load_listed(self.records, id)? else { return Ok(false) };
         loaded.take_in(self.records, id, |own| domain.looks_at(own.id))?;
         Ok(domain.admits(&loaded.entry, &self.config.schema))
     }

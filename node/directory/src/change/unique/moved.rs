@@ -2,7 +2,7 @@
 
 use super::judge::{Claims, Judged};
 use crate::change::batch::Batch;
-use crate::command::ENTRIES_MAX;
+use crate::command::{ENTRIES_MAX, OPTIONS_LEVEL};
 use crate::error::{OpError, OpErrorKind, Stop};
 use crate::index::keys::Keys;
 use crate::settings::{Domain, UNIQUE};
@@ -43,7 +43,8 @@ impl Batch {
         };
         let records = &self.txn;
         let mut top = id;
-        if covers_below(old) || !covers_below(new) && !domain.base.is_under(new) {
+        let is_respelled = old == new && self.state.feature_level >= OPTIONS_LEVEL;
+        if is_respelled || covers_below(old) || !covers_below(new) && !domain.base.is_under(new) {
             return Ok(Vec::new());
         }
         if !covers_below(new) {

@@ -114,3 +114,17 @@ fn a_member_url_is_reported_if_its_base_is_missing_or_its_filter_cannot_match() 
         assert_eq!(node.matching(&ADMIN, "(memberOf=*)").is_empty(), expected.is_some(), "{url}");
     }
 }
+
+#[test]
+fn a_class_under_an_option_makes_no_subentry() {
+    let mut node = two_people();
+    let entry: [(&str, &[&str]); _] = [
+        ("objectClass", &["account", "collectiveAttributeSubentry", "extensibleObject"]),
+        ("objectClass;x-a", &["subentry"]),
+        ("subtreeSpecification", &["{}"]),
+        ("c-l", &["Lisbon"]),
+    ];
+    node.block(ExistingMode::Error, &[(&format!("uid=eve,{TOP}"), &entry)]);
+    assert_eq!(node.shown(&ADMIN, ANN, "l"), NONE);
+    assert_eq!(node.matching(&ADMIN, "(uid=eve)"), ["uid=eve"]);
+}

@@ -71,3 +71,28 @@ fn a_request_about_one_group_reads_no_other() {
     let lookups = node.directory.store_stats().cache.hits - before;
     assert!(lookups < OTHERS, "{lookups}");
 }
+
+#[test]
+fn a_users_tree_delete_may_remove_groups_that_the_access_rules_read() {
+    let unit = format!("ou=project,{TOP}");
+    let last = format!("uid=last,{unit}");
+    for references in ["member", "off"] {
+        let mut node = two_people();
+        node.raise_to(FEATURE_LEVEL);
+        node.set("references.attributes", references);
+        node.add_group(GROUP, &[BOB]);
+        let hidden = format!("(|(memberOf=*)(memberOf{IN_CHAIN}={GROUP}))");
+        let nested = format!("access to filter=(memberOf{IN_CHAIN}={GROUP}) by * none");
+        node.set("access.rules", &format!("{nested}\naccess to filter={hidden} by * write\naccess to * by * write"));
+        node.add_ou(&unit).unwrap();
+        add_dynamic(&mut node, &format!("cn=dynamic,{unit}"), &["ldap:///??sub?(uid=last)"]);
+        node.add_person(&last).unwrap();
+        (0..6).for_each(|number| node.add_group(&format!("cn={number},{unit}"), &[&last]));
+        node.settle();
+        let request = DeleteRequest { dn: unit.clone(), subtree: true };
+        let done = node.run(delete::prepare(&node.view(), &node.user(ANN), request).unwrap()).unwrap();
+        assert_eq!((done.entries, node.id(&unit)), (9, None));
+        node.check();
+        assert_batching_is_irrelevant(&node);
+    }
+}

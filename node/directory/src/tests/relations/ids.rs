@@ -1,6 +1,8 @@
 //! Tests the allocation of numbers from `ids.ranges`.
 
 use super::*;
+use crate::command::ChangeKind::Increment;
+use crate::command::OPTIONS_LEVEL;
 
 const CLASSES: [&str; 2] = ["account", "extensibleObject"];
 
@@ -94,6 +96,20 @@ fn samba_and_the_magic_value_never_get_the_same_number() {
     assert_eq!(kind(swap(&mut node)), OpErrorKind::NoSuchAttribute);
     assert_eq!(node.values(TOP, "uidNumber"), ["12"]);
     assert_eq!(take(&mut node), Ok(13));
+}
+
+#[test]
+fn an_increment_of_a_pool_skips_the_numbers_that_are_taken() {
+    for (level, expected) in [(OPTIONS_LEVEL - 1, "11"), (OPTIONS_LEVEL, "12")] {
+        let mut node = with_ranges("uidNumber=10-19");
+        node.raise_to(level);
+        let pool: [(_, _, &[&str]); _] =
+            [(Add, "objectClass", &["sambaUnixIdPool"]), (Add, "uidNumber", &["10"]), (Add, "gidNumber", &["1"])];
+        node.modify(TOP, &pool).unwrap();
+        assert_eq!(take(&mut node), Ok(11));
+        node.modify(TOP, &[(Increment, "uidNumber", &["1"]), (Increment, "gidNumber", &["1"])]).unwrap();
+        assert_eq!([node.values(TOP, "uidNumber"), node.values(TOP, "gidNumber")], [[expected], ["2"]]);
+    }
 }
 
 #[test]

@@ -18,7 +18,7 @@ use super::search::Ask;
 use super::*;
 use crate::change::op::{configure, upkeep};
 use crate::command::ChangeKind::{Add, Delete, Replace};
-use crate::command::{FeatureRaise, Operation, SetSetting};
+use crate::command::{FEATURE_LEVEL, FeatureRaise, Operation, SetSetting};
 use crate::history::{ChangeRecord, Position};
 use crate::tree::scope::Scope;
 

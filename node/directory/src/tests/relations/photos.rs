@@ -159,3 +159,16 @@ fn a_further_dn_gets_the_same_answer_as_below_the_level() {
     assert_eq!(below, at);
     assert_eq!(at.iter().map(Option::is_some).collect::<Vec<_>>(), [false, true, true, true, true]);
 }
+
+#[test]
+fn an_account_cannot_grow_an_entry_without_limit() {
+    let mut node = two_people();
+    node.raise_to(FEATURE_LEVEL);
+    node.set("access.rules", "access to * by self write");
+    let (ann, photo) = (node.user(ANN), |number: usize| number.to_string().repeat(15_000_000));
+    let mut add = |by: &Identity, number| node.modify_as(by, ANN, &[(Add, "jpegPhoto", &[&photo(number)])]);
+    (0..8).for_each(|number| drop(add(&ann, number).unwrap()));
+    assert_eq!(kind(add(&ann, 8)), OpErrorKind::AdminLimitExceeded);
+    (8..10).for_each(|number| drop(add(&ADMIN, number).unwrap()));
+    node.modify_as(&ann, ANN, &[(Delete, "jpegPhoto", &[&photo(0)])]).unwrap();
+}

@@ -1,7 +1,9 @@
 //! Tests the special cases of references and memberships.
 
 use super::*;
+use crate::change::op::{schema_add, schema_change};
 use crate::command::Suffix;
+use bindery_model::schema::DefinitionKind;
 
 #[test]
 fn a_placeholder_replaces_the_last_required_member() {
@@ -102,4 +104,34 @@ fn a_stored_member_of_is_hidden() {
     assert!(!node.shown(&ADMIN, ANN, "+").contains(&GROUP.to_owned()));
     assert_eq!(node.matching(&ADMIN, &format!("(|(memberOf=*)(memberOf={GROUP}))")), NONE);
     assert!(node.view().compare(ANN, "memberOf", GROUP.as_bytes(), &ADMIN).is_err());
+}
+
+#[test]
+fn a_repair_passes_over_a_deleted_entry_that_an_index_still_lists() {
+    let mut node = two_people();
+    let definition = "attributetype ( 1.3.6.1.4.1.32473.1 NAME 'badge' SUP name )";
+    node.run(schema_add::prepare(&node.view(), &ADMIN, definition.to_owned()).unwrap()).unwrap();
+    let drop = schema_change::prepare_drop(&node.view(), &ADMIN, DefinitionKind::AttributeType, "badge").unwrap();
+    // The drop has looked for such values already.
+    node.add_group(GROUP, &[&format!("badge=1,{ANN}")]);
+    node.run(drop).unwrap();
+    node.delete(GROUP).unwrap();
+    node.rename(ANN, "uid=eve", true, None).unwrap();
+    node.settle();
+}
+
+#[test]
+fn a_repair_reaches_an_entry_that_moves_have_given_a_huge_name() {
+    let mut node = two_people();
+    let (short, long) = (format!("ou=a,{TOP}"), format!("ou={},{TOP}", "b".repeat(60_000)));
+    node.add(&short, &[("objectClass", &["organizationalUnit"]), ("seeAlso", &[BOB])]).unwrap();
+    let id = node.id(&short).unwrap();
+    for _ in 0..300 {
+        node.rename(&short, split(&long).0, true, None).unwrap();
+        node.add_ou(&short).unwrap();
+        node.rename(&long, split(&long).0, true, Some(&short)).unwrap();
+    }
+    node.delete(BOB).unwrap();
+    assert!(node.view().stored_values(id, "seeAlso").unwrap().is_empty());
+    assert!(node.view().dn_of(id).unwrap().unwrap().len() < 17 << 20);
 }

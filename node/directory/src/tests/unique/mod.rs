@@ -10,7 +10,7 @@ use crate::change::op::index_change;
 use crate::change::op::schema_add;
 use crate::change::op::schema_change;
 use crate::command::ChangeKind::{Add, Delete, Replace};
-use crate::command::{Operation, SetSetting};
+use crate::command::{OPTIONS_LEVEL, Operation, SetSetting};
 use crate::tree::stored;
 use OpErrorKind::*;
 use bindery_model::schema::DefinitionKind;
@@ -149,6 +149,21 @@ fn moving_too_many_entries_into_a_domain_is_refused() {
     assert_eq!(kind(person(&mut node, "p", STAFF, &[("mail", &["7@x"])])), ConstraintViolation);
     node.rename(&format!("ou=unit,{STAFF}"), "ou=unit", false, Some(FORMER)).unwrap();
     person(&mut node, "p", STAFF, &[("mail", &["7@x"])]).unwrap();
+}
+
+#[test]
+fn an_entry_above_a_large_domain_can_be_respelled() {
+    let unit = format!("ou=unit,{STAFF}");
+    let mut node = units(&format!("ldap:///{unit}?mail?sub"));
+    node.add_ou(&unit).unwrap();
+    for at in 0..2 {
+        let block = (0..501).map(|n| person_entry(&format!("p{at}.{n}"), &unit, &format!("{at}.{n}@x"))).collect();
+        node.run(add_block::prepare(&ADMIN, block, ExistingMode::Error).unwrap()).unwrap();
+    }
+    node.raise_to(OPTIONS_LEVEL - 1);
+    assert_eq!(kind(node.rename(STAFF, "ou=Staff", true, None)), AdminLimitExceeded);
+    node.raise_to(OPTIONS_LEVEL);
+    node.rename(STAFF, "ou=Staff", true, None).unwrap();
 }
 
 #[test]
