@@ -65,6 +65,16 @@ fn an_upgrade_stops_if_a_node_fails_after_its_restart() {
 }
 
 #[test]
+fn an_upgrade_stops_if_a_restarted_node_serves_reads_but_is_cut_off() {
+    for sign in [r#""role": "unreachable""#, r#""leader": null"#] {
+        let cut_off = format!("*\"node1 /bindery status -o\"*) if grep -q 'up -d' calls; then echo '{sign}'; fi;;");
+        let (output, calls, _) = with_scripted_docker("upgrade", &format!("{FIVE_MEMBERS} {cut_off}"));
+        fails(&output, "node1 lacks a leader or a member");
+        assert_eq!(calls.matches("up -d").count(), 1, "{calls}");
+    }
+}
+
+#[test]
 fn a_failed_upgrade_keeps_the_daily_backups() {
     let (output, calls, _) = with_scripted_docker("upgrade", &format!("{FIVE_MEMBERS} *\"-T certs\") return 1;;"));
     assert!(!output.status.success() && calls.ends_with("-T certs\n"), "{calls}");
