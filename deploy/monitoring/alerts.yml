@@ -46,6 +46,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a leader, but is not ready for writes"
           description: "Its /ready?write says why: a damaged store, full disks, a clock jump, or data that it still fetches."
+      - alert: BinderyDiverged
+        expr: bindery_diverged == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has other data than the majority"
+          description: "Run bindery verify --repair."
       - alert: BinderyPeerStalled
         # With few writes, no other alert notices a disk that hangs. A peer that has never
         # answered this leader has a lag, but no time of contact.
@@ -162,7 +169,11 @@ groups:
           summary: "The {{ $labels.purpose }} certificate on {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
           description: "Renew the certificate. The node reloads it without a restart."
       - alert: BinderyVersionsDiffer
-        expr: count(count by (version) (bindery_build_info)) > 1
+        # Builds can have one version and different levels. Old ones export no level.
+        expr: >-
+          count(count_values by (version) ("level",
+            bindery_build_info * on (instance) group_left () bindery_feature_level_supported
+            or on (instance) bindery_build_info * 0)) > 1
         for: 6h
         labels: {severity: warning}
         annotations:

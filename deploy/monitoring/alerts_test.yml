@@ -366,6 +366,37 @@ tests:
             exp_annotations:
               summary: "The nodes run 2 different versions"
               description: "Finish the upgrade."
+  - name: BinderyVersionsDiffer in their levels
+    interval: 1m
+    input_series:
+      - {series: 'bindery_build_info{version="1",instance="a"}', values: "1x400"}
+      - {series: 'bindery_build_info{version="1",instance="b"}', values: "1x400"}
+      - {series: 'bindery_build_info{version="1",instance="c"}', values: "1x400"}
+      - {series: 'bindery_feature_level_supported{instance="a"}', values: "9x400"}
+      - {series: 'bindery_feature_level_supported{instance="b"}', values: "9x400"}
+      - {series: 'bindery_feature_level_supported{instance="c"}', values: "_x380 9x20"}
+    alert_rule_test:
+      - eval_time: 370m
+        alertname: BinderyVersionsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "The nodes run 2 different versions"
+              description: "Finish the upgrade."
+      - {eval_time: 390m, alertname: BinderyVersionsDiffer, exp_alerts: []}
+  - name: BinderyDiverged
+    interval: 1m
+    input_series:
+      - {series: 'bindery_diverged{instance="a"}', values: "0x5"}
+      - {series: 'bindery_diverged{instance="b"}', values: "1x5"}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: BinderyDiverged
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: b}
+            exp_annotations:
+              summary: "b has other data than the majority"
+              description: "Run bindery verify --repair."
   - name: BinderyNotReady
     interval: 1m
     input_series:

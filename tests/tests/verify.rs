@@ -9,6 +9,7 @@ use bindery_proto::admin::peer_client::PeerClient;
 use bindery_store::{OsFiles, Store, StoreOptions, TreeId};
 use bindery_tests::client::{Client, Search, search};
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::support::metric;
 
 /// The tree of entries.
 const ENTRIES: TreeId = TreeId(1);
@@ -82,6 +83,7 @@ fn a_diverged_replica_is_reported_refuses_strict_reads_and_is_repaired() {
         std::thread::sleep(Duration::from_millis(100));
     }
     assert!(cluster.nodes[0].admin_ok(&["status"]).contains("verify --repair"));
+    assert_eq!([1, 2].map(|at| metric(&cluster.nodes[at], "bindery_diverged")), [0.0, 1.0]);
 
     let leadership = || cluster.nodes[0].admin_ok(&["leader", "show", "-o", "json"]);
     let before = leadership();

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bindery_directory::Directory;
+use bindery_directory::command::FEATURE_LEVEL;
 use bindery_raft::{Cluster, ClusterStatus, Role, SystemClock};
 use parking_lot::Mutex;
 
@@ -62,6 +63,10 @@ impl Sources {
     fn node(&self, text: &mut Exposition) {
         let version = [("version", env!("CARGO_PKG_VERSION"))];
         text.family("bindery_build_info", Kind::Gauge, "Version of this node, always 1.").sample(&version, 1);
+        let help = "Highest feature level that this node supports.";
+        text.gauge("bindery_feature_level_supported", help, FEATURE_LEVEL);
+        let help = "1 while this node's data differs from that of the majority, else 0.";
+        text.gauge("bindery_diverged", help, u8::from(self.cluster.has_diverged()));
         let started = self.started.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         text.gauge("process_start_time_seconds", "Unix time at which this node started.", started);
         let cpu = process::cpu_ms() as f64 / 1e3;
