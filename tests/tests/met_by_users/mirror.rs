@@ -205,6 +205,21 @@ fn a_uid_that_has_stepped_aside_leaves_no_number_in_outside_groups() {
 }
 
 #[test]
+fn an_account_stays_in_outside_groups_if_its_uid_only_leaves_its_name() {
+    let export = |rdn: &str| {
+        account("top", SUFFIX, 8, 8)
+            + &format!(
+                "dn: {rdn},{}\nobjectClass: inetOrgPerson\nuid: a\ncn: c\nsn: s\n\
+                 entryUUID: 00000000-0000-4000-8000-000000000001\n\n",
+                dn("top")
+            )
+    };
+    let cluster = loaded(single(), &[TOP, &export("uid=a"), &posix_group("g", "a")].concat());
+    succeeds(&mirror(&cluster.nodes[0], &export("cn=c"), &[]), "1 renamed");
+    assert_eq!(found(&cluster.nodes[0], "(memberUid=a)"), Some(1));
+}
+
+#[test]
 fn a_record_without_a_uuid_does_not_take_an_entry_that_is_renamed() {
     let cluster = loaded(single(), &[TOP, &account("a", SUFFIX, 1, 1), &person("same", HASH)].concat());
     let node = &cluster.nodes[0];

@@ -45,7 +45,7 @@ impl Renamer<'_> {
                 for (_, parent, is_new) in ancestors.drain(..) {
                     is_complete &= self.add_parent(parent, is_new)?;
                 }
-                if self.place(id, &add.dn)? {
+                if self.place(id, &add)? {
                     return Ok(true);
                 }
                 is_complete = false;
@@ -56,9 +56,9 @@ impl Renamer<'_> {
         Ok(is_complete)
     }
 
-    /// Returns whether the entry `id` now has the name `dn`.
-    fn place(&mut self, id: u64, dn: &str) -> Result<bool, MirrorError> {
-        if self.try_respell(id, dn)? || self.try_move(id, dn)? {
+    /// Returns whether the entry `id` now has the name of its `record`.
+    fn place(&mut self, id: u64, record: &Add) -> Result<bool, MirrorError> {
+        if self.try_respell(id, &record.dn)? || self.try_move(id, record)? {
             self.keeping_uid.insert(id);
             return Ok(true);
         }
@@ -79,11 +79,11 @@ impl Renamer<'_> {
         Ok(is_placed)
     }
 
-    fn try_move(&self, id: u64, dn: &str) -> Result<bool, MirrorError> {
-        let new = self.make_room(dn, Some(id))?;
+    fn try_move(&self, id: u64, record: &Add) -> Result<bool, MirrorError> {
+        let new = self.make_room(&record.dn, Some(id))?;
         let (rdn, parent) = (new.rdn().map(Rdn::to_string).unwrap_or_default(), new.parent());
         let rename = |drops_old| self.rename(id, &rdn, parent.as_ref(), drops_old);
-        if rename(true)? {
+        if self.only_unnames_uid(id, &new, record)? && rename(false)? || rename(true)? {
             return Ok(true);
         }
         // The class may require an attribute of the old RDN. An old uid must go anyway.
@@ -94,6 +94,18 @@ impl Renamer<'_> {
             }
         }
         rename(false)
+    }
+
+    /// Returns whether the entry `id` keeps its `uid`, which merely leaves its name. If the rename
+    /// dropped that value, the entry would leave its groups.
+    fn only_unnames_uid(&self, id: u64, new: &Dn, record: &Add) -> Result<bool, MirrorError> {
+        let view = self.target.view()?;
+        let schema = view.schema();
+        let Some(old) = view.dn_of(id)?.filter(|_| uid_in(new, schema).is_none()) else { return Ok(false) };
+        let old = Name::parse(&old, schema)?.dn;
+        let is_uid = |name: &str| schema.attribute(name).is_some_and(|own| own.name() == "uid");
+        let mut uids = record.attributes.iter().filter(|own| is_uid(&own.description)).flat_map(|own| &own.values);
+        Ok(uid_in(&old, schema).is_some_and(|old| uids.any(|uid| uid == old.value())))
     }
 
     /// Returns false if another entry keeps the name. That one may yet move with its children.
