@@ -2,9 +2,9 @@
 
 use std::io::Write;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use bindery_tests::client::Client;
+use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::ports::free_port;
@@ -71,6 +71,12 @@ fn a_distant_follower_waits_for_the_leader_before_it_reads() {
         metric(follower, "bindery_unconfirmed_reads_total") - before
     };
     eventually(follower, |_| unconfirmed() == 0.0);
+
+    // Searches that arrive together share that wait. One each would take 11 s.
+    let (mut client, began) = (Client::admin(follower.ldap).unwrap(), Instant::now());
+    let send = |client: &mut Client| (0..50).for_each(|_| drop(client.send_search(&search(SUFFIX, "(uid=u0)"))));
+    client.send_together(send).unwrap().for_each(|id| drop(client.receive_found(id).unwrap().ok()));
+    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
 }
 
 #[test]

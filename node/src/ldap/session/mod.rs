@@ -247,8 +247,7 @@ impl Session {
     /// Serves the complete requests in the buffer and flushes the responses.
     async fn serve_received(&mut self) -> Result<Next, End> {
         self.connection.begin();
-        let entered = self.connection.began;
-        let (mut retry, mut flushed, mut next) = (None, entered, Next::Read);
+        let (mut retry, mut flushed, mut next, mut first_search) = (None, self.connection.began, Next::Read, None);
         loop {
             // Searches read ahead, so discard served requests here too.
             if self.start >= self.buffers.lookahead_bytes {
@@ -323,8 +322,9 @@ impl Session {
                 }
             }
             self.connection.end_request();
-            // Overlapping searches could go on for ever, but followers and a stop need a turn.
-            if is_search && self.is_overdue(entered) {
+            // Overlapping searches could go on for ever, but followers and a stop need a turn. The
+            // time counts from the first answer, or each search would wait for a slow barrier anew.
+            if is_search && self.is_overdue(*first_search.get_or_insert(self.connection.began)) {
                 next = Next::Serve;
                 break;
             }
