@@ -3,11 +3,13 @@
 use super::batch::Batch;
 use super::context::Context;
 use super::modify_large::LargeChange;
+use crate::command::OPTIONS_LEVEL;
 use crate::error::DirectoryError;
 use crate::history::{Cause, ChangeRecord, Difference, RecordKind};
 use crate::settings::{Configuration, PHOTOS_LEVEL};
 use crate::tree::stored::Loaded;
 use crate::tree::{dit, out_of_line};
+use bindery_model::dn::MAX_DN_BYTES;
 use bindery_model::entry::{AttributeDescription, Entry};
 use std::collections::BTreeSet;
 
@@ -136,12 +138,14 @@ impl Batch {
             config.groups.as_ref().is_some_and(|rules| all.any(|id| rules.lists_members(id)))
         };
         let (uuid, csn) = self.operational.uuid_and_csn(new.unwrap_or(before));
+        // Moves can make a DN too large for a record. No client can use one that is too long to parse.
+        let dn_bytes = if self.state.feature_level >= OPTIONS_LEVEL { MAX_DN_BYTES } else { usize::MAX };
         let record = ChangeRecord {
             kind: kind as i32,
             cause: cause as i32,
             caused_by,
             entry_id: id,
-            dn: dit::dn_text(&self.txn, id)?.unwrap_or_default(),
+            dn: dit::dn_start(&self.txn, id, dn_bytes)?.unwrap_or_default(),
             // Any attribute of a group can make it a member of a dynamic group.
             affects_groups: has_children || is_group(),
             content: found.list,

@@ -273,8 +273,8 @@ impl Directory {
         let view = ReadView::new(store, config, version.view.caches.clone(), &state);
         let load_of = |state: &State| state.load.as_ref().map(|load| load.index);
         let gave_up = match load_of(&version.state) {
-            // In a replay, the store of such a load may be there already.
-            None => began_load && state.load.is_none(),
+            // A replay may also have ended a load whose store is there already.
+            None => began_load,
             before => before != load_of(&state),
         };
         let next = Version { store: version.store.clone(), view, state };

@@ -12,8 +12,6 @@ use bindery_model::entry_codec::{CodecError, StoredEntry};
 /// Bounds every walk towards the root, so that a corrupt store cannot cause an endless loop. A move
 /// does not know the height of its subtree, so many moves can exceed this. Apply must survive that.
 pub const DEPTH_MAX: usize = 100_000;
-/// Likewise bounds a DN. No request can name an entry whose DN is even nearly as long.
-const DN_TEXT_BYTES_MAX: usize = 16 << 20;
 
 /// Few DNs are longer than this.
 pub(crate) const USUAL_DN_BYTES: usize = 80;
@@ -131,12 +129,17 @@ pub fn is_within(records: &impl Records, id: u64, ancestor: u64) -> Result<bool,
 }
 
 /// Returns the DN of `id` in its stored spelling, or `None` if the entry does not exist. Reads one
-/// entry per level. Beyond [`DEPTH_MAX`] or [`DN_TEXT_BYTES_MAX`], the DN lacks its end.
+/// entry per level. Beyond [`DEPTH_MAX`], the DN lacks its end.
 pub fn dn_text(records: &impl Records, id: u64) -> Result<Option<String>, DirectoryError> {
+    dn_start(records, id, usize::MAX)
+}
+
+/// Works like [`dn_text`], but stops after the RDN that takes the DN beyond `enough_bytes`.
+pub(crate) fn dn_start(records: &impl Records, id: u64, enough_bytes: usize) -> Result<Option<String>, DirectoryError> {
     let mut text = String::with_capacity(USUAL_DN_BYTES);
     let mut at = id;
     for _ in 0..=DEPTH_MAX {
-        if at == ROOT_ID || text.len() > DN_TEXT_BYTES_MAX {
+        if at == ROOT_ID || text.len() > enough_bytes {
             break;
         }
         let Some(parent) = append_rdn(records, at, &mut text)? else { return Ok(None) };

@@ -121,17 +121,19 @@ fn a_repair_passes_over_a_deleted_entry_that_an_index_still_lists() {
 }
 
 #[test]
-fn a_repair_reaches_an_entry_that_moves_have_given_a_huge_name() {
+fn the_history_cuts_a_name_that_moves_have_made_huge() {
     let mut node = two_people();
+    node.raise_to(FEATURE_LEVEL);
     let (short, long) = (format!("ou=a,{TOP}"), format!("ou={},{TOP}", "b".repeat(60_000)));
     node.add(&short, &[("objectClass", &["organizationalUnit"]), ("seeAlso", &[BOB])]).unwrap();
     let id = node.id(&short).unwrap();
-    for _ in 0..300 {
+    for _ in 0..5 {
         node.rename(&short, split(&long).0, true, None).unwrap();
         node.add_ou(&short).unwrap();
         node.rename(&long, split(&long).0, true, Some(&short)).unwrap();
     }
+    let before = head(&node);
     node.delete(BOB).unwrap();
-    assert!(node.view().stored_values(id, "seeAlso").unwrap().is_empty());
-    assert!(node.view().dn_of(id).unwrap().unwrap().len() < 17 << 20);
+    let (_, repair) = changes(&node.view(), before).pop().unwrap();
+    assert_eq!((repair.entry_id, repair.dn.len() / 60_000), (id, 2));
 }
