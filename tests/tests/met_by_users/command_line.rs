@@ -1,8 +1,6 @@
 //! What the administration commands print, and how they end.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader};
-use std::process::Stdio;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, ProcessCluster, SUFFIX};
@@ -207,16 +205,16 @@ fn a_watched_status_keeps_a_piped_password_and_prints_only_json() {
     let (endpoint, password) = (node.grpc.to_string(), File::open(file(node, "pw", "secret")).unwrap());
     let mut watch = bindery(&["status", "--watch", "-o", "json", "--endpoint", &endpoint]);
     watch.args(["--user", ADMIN_DN, "--password-file", "-"]).stdin(password);
-    let mut watch = watch.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut values = serde_json::Deserializer::from_reader(watch.stdout.take().unwrap()).into_iter::<Value>();
-    let mut notes = BufReader::new(watch.stderr.take().unwrap()).lines();
-    assert!(values.next().unwrap().is_ok());
+    let paths = ["out", "notes"].map(|name| file(node, name, ""));
+    let [out, notes] = paths.each_ref().map(|path| move || std::fs::read_to_string(path).unwrap());
+    let [stdout, stderr] = paths.each_ref().map(|path| File::create(path).unwrap());
+    let mut watch = watch.stdout(stdout).stderr(stderr).spawn().unwrap();
+    wait_until("it has connected twice", || out().matches("answered_by").count() > 1);
     node.kill();
-    let note = notes.next().unwrap().unwrap();
+    wait_until("it reports the failure", || notes().contains("no node was reached"));
     watch.kill().unwrap();
     watch.wait().unwrap();
-    assert!(!note.contains("password"), "{note}");
-    assert!(values.all(|value| value.is_ok()));
+    assert!(serde_json::Deserializer::from_str(&out()).into_iter::<Value>().all(|value| value.is_ok()), "{}", out());
 }
 
 #[test]
