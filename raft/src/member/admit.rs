@@ -148,7 +148,7 @@ impl Inner {
             member.replica |= known.replica && !by_admin;
             match membership.voter_ids().any(|voter| voter == old) {
                 true => self.remove_id(running, old).await?,
-                // After an interruption between two changes, nobody would know that it was a replica.
+                // An interruption between two changes would forget that it was a replica.
                 false => changes.push(ChangeMembers::RemoveNodes([old].into())),
             }
         }

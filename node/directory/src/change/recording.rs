@@ -138,7 +138,7 @@ impl Batch {
             config.groups.as_ref().is_some_and(|rules| all.any(|id| rules.lists_members(id)))
         };
         let (uuid, csn) = self.operational.uuid_and_csn(new.unwrap_or(before));
-        // Moves can make a DN too large for a record. No client can use one that is too long to parse.
+        // Moves can make a DN too large for a record. No client could parse such a DN anyway.
         let dn_bytes = if self.state.feature_level >= OPTIONS_LEVEL { MAX_DN_BYTES } else { usize::MAX };
         let record = ChangeRecord {
             kind: kind as i32,

@@ -9,8 +9,8 @@ use crate::error::DirectoryError;
 use bindery_model::dn::NormDn;
 use bindery_model::entry_codec::{CodecError, StoredEntry};
 
-/// Bounds every walk towards the root, so that a corrupt store cannot cause an endless loop. A move
-/// does not know the height of its subtree, so many moves can exceed this. Apply must survive that.
+/// Bounds every walk towards the root, so that a corrupt store cannot cause an endless loop.
+/// A move ignores its subtree's height, so many moves can exceed this. Apply must survive that.
 pub const DEPTH_MAX: usize = 100_000;
 
 /// Few DNs are longer than this.

@@ -323,7 +323,7 @@ impl Session {
             }
             self.connection.end_request();
             // Overlapping searches could go on for ever, but followers and a stop need a turn. The
-            // time counts from the first answer, or each search would wait for a slow barrier anew.
+            // time counts from the first answer, so that searches still share a slow barrier.
             if is_search && self.is_overdue(*first_search.get_or_insert(self.connection.began)) {
                 next = Next::Serve;
                 break;
