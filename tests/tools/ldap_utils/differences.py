@@ -84,6 +84,9 @@ _REASONS: dict[str, dict[str, str]] = {
         "vlv: offset above the count": r"result: 76 .*count=7 \(61\)",
         "vlv: without sss": r"result: 76 .*\(60\)",
     },
+    "The offset 0 of an unknown count is the last entry. slapd 2.5.21 refuses it.": {
+        "vlv: offset 0": r"pos=7 count=7",
+    },
     "slapd makes up a position for a value that it cannot compare.": {
         "vlv: value of the wrong syntax": r"result: 76 .*\(18\)",
     },
@@ -202,6 +205,9 @@ _REASONS: dict[str, dict[str, str]] = {
         "rename: z on the RDN": _REFUSED,
     },
 }
+
+# Only one of slapd 2.5.13 and 2.5.21 differs here, and Debian 12 has both.
+BY_VERSION = {"sss: hidden key", "vlv: offset 0", "deref: garbage", "deref: truncated value"}
 
 DIFFERENCES = {
     case: Difference(reason, answer)

@@ -80,7 +80,7 @@ def sorting(case: Cases) -> None:
 
 
 def windows(case: Cases) -> None:
-    def window(first: str, *later: str, keys: str = "uidNumber", status: int = 1) -> Step:
+    def window(first: str, *later: str, keys: str = "uidNumber", status: int | None = 1) -> Step:
         # ldapsearch asks for windows until it cannot parse one, and then exits with 1.
         feed = "".join(f"{each}\n" for each in (*later, "end"))
         return listing(f"-E !sss={keys} -E !vlv={first}", status, feed=feed)
@@ -107,7 +107,7 @@ def windows(case: Cases) -> None:
     case("name", window("1/2:D", keys=BY_NAME))
     case("two keys", window("1/1:101", keys="gidNumber/uidNumber"))
     case("scrolling", window("0/1/1/0", "0/1/3/7", "1/0/7/7", "0/1:70"))
-    case("offset 0", window("0/1/0/0"))
+    case("offset 0", window("0/1/0/0", status=None))
     case("offset after the end", window("1/1/9/0", status=76))
     case("offset above the count", window("1/1/9/8", status=76))
     case("value of the wrong syntax", window("1/1:abc"))
