@@ -12,7 +12,7 @@ BY_NAME = "sn:caseIgnoreOrderingMatch"
 EVERYONE = f"-b {PEOPLE} -s one (objectClass=person)"
 
 
-def listing(options: str, status: int = 0, by: str = AS_BOB, feed: str = "") -> Step:
+def listing(options: str, status: int | None = 0, by: str = AS_BOB, feed: str = "") -> Step:
     return search(f"{options} {EVERYONE} sn uidNumber", status, by, feed, ordered=True)
 
 

@@ -479,10 +479,15 @@ impl Directory {
     }
 
     /// Returns the log index of the `LoadBegin` of the bulk load in progress, as of the applied
-    /// position. A load whose commit this node cannot apply has ended too.
+    /// position.
     pub fn load_under_way(&self) -> Option<u64> {
-        let load = self.0.current.load().state.load.as_ref().map(|load| load.index);
-        load.filter(|load| *self.0.missed_load.lock() != Some(*load))
+        self.0.current.load().state.load.as_ref().map(|load| load.index)
+    }
+
+    /// Returns whether a store for `load` is still of use. A node that has reached the commit
+    /// without one fetches a snapshot instead.
+    pub fn awaits_load(&self, load: u64) -> bool {
+        self.load_under_way() == Some(load) && *self.0.missed_load.lock() != Some(load)
     }
 
     /// Returns whether a bulk load's store awaits its log entry. Only then can

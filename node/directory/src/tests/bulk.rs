@@ -434,7 +434,7 @@ fn a_partial_store_makes_room_for_the_snapshot_that_replaces_it() {
     let commit = node.entry(made.commit().to_payload().unwrap());
     assert!(node.directory.apply(&[commit]).unwrap().is_empty());
     assert!(!node.directory.has_staged_load().unwrap());
-    assert_eq!(node.directory.load_under_way(), None, "the builder must close the file");
+    assert!(!node.directory.awaits_load(made.terms.position.index), "the builder must close the file");
 }
 
 #[test]

@@ -58,7 +58,7 @@ impl IncomingLoads {
 
     /// Waits for a load to end, and then drops its state.
     async fn forget(self: Arc<Self>, directory: Directory, load: u64) {
-        while directory.load_under_way() == Some(load) {
+        while directory.awaits_load(load) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.0.lock().take_if(|incoming| incoming.load == load);
@@ -164,7 +164,7 @@ impl IncomingLoad {
 /// Builds a store from the pieces of a bundle.
 fn build(directory: &Directory, load: u64, mut pieces: mpsc::Receiver<Bytes>) -> Result<Digest, String> {
     // A newer load may already be building its store in the same place.
-    if directory.load_under_way() != Some(load) {
+    if !directory.awaits_load(load) {
         return Err("the load has ended".to_owned());
     }
     let mut writer = directory.begin_load(load).map_err(|error| error.to_string())?;

@@ -77,7 +77,7 @@ impl peer_server::Peer for PeerService {
         let parts = &self.shared.parts;
         let begun = parts.cluster.wait_applied(load, Instant::now() + LOAD_BEGIN_TIMEOUT).await;
         begun.map_err(|error| Status::unavailable(format!("the load has not begun here: {error}")))?;
-        if parts.directory.load_under_way() != Some(load) {
+        if !parts.directory.awaits_load(load) {
             return Err(Status::failed_precondition(format!("load {load} is not in progress")));
         }
         let incoming = self.incoming_loads.of(&parts.directory, load);
