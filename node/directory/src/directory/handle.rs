@@ -272,11 +272,8 @@ impl Directory {
         let store = Published::new(txn.commit(&label(state.applied))?, backlog);
         let view = ReadView::new(store, config, version.view.caches.clone(), &state);
         let load_of = |state: &State| state.load.as_ref().map(|load| load.index);
-        let gave_up = match load_of(&version.state) {
-            // A replay may also have ended a load whose store is there already.
-            None => began_load,
-            before => before != load_of(&state),
-        };
+        // One batch of a replay can begin and end a load whose store is there already.
+        let gave_up = began_load || load_of(&version.state) != load_of(&state);
         let next = Version { store: version.store.clone(), view, state };
         if gave_up {
             load_store::forget(&self.0.files, &self.0.folder, self.0.options.install_store(), &next.state)?;

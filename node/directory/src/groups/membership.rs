@@ -12,7 +12,7 @@ use crate::index::idset::IdSet;
 use crate::index::posting::{self, KeyRange, Peek};
 use crate::index::record::{Kind, ORDERED_MAX, record_key};
 use crate::tree::dit::{self, Resolved};
-use crate::tree::full_entry;
+use crate::tree::full_entry::{self, FullEntry};
 use crate::tree::memo::Memo;
 use crate::tree::records::Records;
 use crate::tree::scope::Scope;
@@ -345,14 +345,10 @@ impl<'a, R: Records> Groups<'a, R> {
             kind.rule.normalize(kind.rule.split_optional_uid(value).0, schema).is_ok_and(|own| own == key)
         };
         for group in groups.iter_from(0) {
-            let lists =
-                full_entry::read_if_present(
-                    records,
-                    schema,
-                    group,
-                    |entry| Ok(entry.any_starting(&test, key, is_key)),
-                )?;
-            found.extend((lists == Some(true)).then_some(group));
+            let lists = |entry: &FullEntry<'_, R>| Ok(entry.any_starting(&test, key, is_key));
+            if full_entry::read_if_present(records, schema, group, lists)? == Some(true) {
+                found.push(group);
+            }
         }
         Ok(IdSet::from_sorted(found))
     }

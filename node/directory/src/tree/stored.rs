@@ -36,7 +36,7 @@ pub(crate) fn load(records: &impl Records, id: u64) -> Result<Loaded, DirectoryE
 /// Works like [`load`], for an id from an index. The index can outlast an entry, if a value could
 /// no longer be normalised when the entry was deleted.
 pub(crate) fn load_listed(records: &impl Records, id: u64) -> Result<Option<Loaded>, DirectoryError> {
-    records.record(ID2ENTRY, &tables::id_key(id), |_| ())?.map(|()| load(records, id)).transpose()
+    find_with(records, id, Loaded::decode)
 }
 
 /// Works like [`load`], but may skip the types for which `is_read` is false.
@@ -61,15 +61,20 @@ fn load_with(
     id: u64,
     decode: impl Fn(&StoredEntry<'_>) -> Loaded,
 ) -> Result<Loaded, DirectoryError> {
+    let loaded = find_with(records, id, decode)?;
+    loaded.ok_or_else(|| DirectoryError::inconsistent(format!("entry {id} has a name but no content")))
+}
+
+fn find_with(
+    records: &impl Records,
+    id: u64,
+    decode: impl Fn(&StoredEntry<'_>) -> Loaded,
+) -> Result<Option<Loaded>, DirectoryError> {
     let loaded = records.record(ID2ENTRY, &tables::id_key(id), |bytes| {
         let stored = StoredEntry::parse(bytes).map_err(|error| error.to_string())?;
         Ok::<_, String>(decode(&stored))
     })?;
-    match loaded {
-        Some(Ok(loaded)) => Ok(loaded),
-        Some(Err(error)) => Err(DirectoryError::inconsistent(format!("entry {id}: {error}"))),
-        None => Err(DirectoryError::inconsistent(format!("entry {id} has a name but no content"))),
-    }
+    loaded.transpose().map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))
 }
 
 /// Reads entry `id` together with its out-of-line values.
