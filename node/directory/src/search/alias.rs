@@ -105,7 +105,7 @@ impl ReadView {
             (alias, dn) = match hop {
                 Some(Hop::Alias(next, target)) => (next, target),
                 Some(Hop::End(Resolved::Found { id })) => return Ok((id, dn)),
-                Some(Hop::End(Resolved::Root)) => return Ok((ROOT_ID, dn)),
+                // The empty DN is no entry either. It stands in for a target that was deleted.
                 _ => return Err(problem(alias, "an alias leads to no entry")),
             };
         }
@@ -239,7 +239,7 @@ impl ReadView {
     fn stands_for(&self, aliases: &Special, id: u64, asker: &Asker<'_, Published>) -> Result<Option<u64>, OpError> {
         let Some(dn) = self.visibly_aliased(aliases, id, asker)? else { return Ok(None) };
         match self.destination(aliases, (id, dn), asker) {
-            Ok((target, _)) => Ok((target != ROOT_ID).then_some(target)),
+            Ok((target, _)) => Ok(Some(target)),
             Err(error) if error.kind == OpErrorKind::AliasProblem => Ok(None),
             Err(error) => Err(error),
         }

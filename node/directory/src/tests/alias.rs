@@ -179,3 +179,11 @@ fn rfc3672_subentries_are_returned_on_request() {
     let base = Ask { base: "cn=sub,ou=people,dc=example,dc=com", scope: Scope::Base, ..Ask::default() };
     assert_eq!(base.run(&node.view()).unwrap().0.len(), 1);
 }
+
+#[test]
+fn an_alias_to_the_empty_dn_leads_nowhere() {
+    let mut node = directory();
+    // That is what a reference becomes if it is required and its target is deleted.
+    node.modify("ou=staff,dc=example,dc=com", &[(ChangeKind::Replace, "aliasedObjectName", &[""])]).unwrap();
+    assert_eq!(found(&node, "ou=staff,", Scope::Subtree, FOLLOWED), Err(OpErrorKind::AliasProblem));
+}
