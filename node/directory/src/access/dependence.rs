@@ -103,8 +103,9 @@ impl<'a> Dependence<'a> {
     pub(crate) fn on_change(&self, change: &impl Touched, schema: &Schema) -> bool {
         let is_member_changed = |class: &str, attribute: &str| match lists_urls(attribute, schema) {
             // Any value of the client's can decide whether a URL selects it.
-            true => change.concerns_client(),
-            false => change.changes_membership(class, attribute),
+            true if change.concerns_client() => true,
+            true if schema.attribute_id(attribute.as_bytes()).is_some_and(|id| change.changes(id)) => true,
+            _ => change.changes_membership(class, attribute),
         };
         self.lookups.iter().any(|test| match test {
             WhoTest::Group { dn, class, attribute } => {

@@ -320,6 +320,28 @@ fn a_replica_reads_everything_again_only_if_its_rights_may_have_changed() {
 }
 
 #[test]
+fn a_replica_follows_a_dynamic_group_that_only_the_access_rules_know() {
+    let url: &[&str] = &["ldap:///??sub?(uid=ann)"];
+    type Change<'a> = &'a dyn Fn(&mut Node) -> Result<Done, OpError>;
+    let changes: [Change<'_>; _] = [
+        &|node| node.modify(DYNAMIC, &[(Add, "description", &["x"])]),
+        &|node| node.modify(DYNAMIC, &[(Replace, "memberURL", url)]),
+        &|node| node.rename(DYNAMIC, "cn=other", true, None),
+        &|node| node.delete(DYNAMIC),
+    ];
+    let refreshes = changes.map(|change| {
+        let mut node = directory(&format!("attrs=sn by group/groupOfURLs/memberURL=\"{DYNAMIC}\" read"));
+        node.set("groups.member_of", "groupOfNames:member");
+        node.modify(GROUP, &[(Replace, "member", &[BOB])]).unwrap();
+        let mut replica = Replica::new(&node, Ask { identity: node.user(ANN), for_replica: true, ..Ask::default() });
+        change(&mut node).unwrap();
+        replica.probe(&node);
+        replica.refreshes > 0
+    });
+    assert_eq!(refreshes, [false, true, true, true]);
+}
+
+#[test]
 fn a_deletion_is_reported_with_what_every_outcome_of_the_rules_shows() {
     let member = format!("filter=(memberOf={GROUP})");
     for (rule, expected) in [
