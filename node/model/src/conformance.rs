@@ -9,6 +9,8 @@ use crate::schema::{AttrId, AttributeType, ObjectClass, ObjectClassId, ObjectCla
 
 /// The class that allows every user attribute (RFC 4512, 4.3).
 const EXTENSIBLE_OBJECT_OID: &str = "1.3.6.1.4.1.1466.101.120.111";
+/// With more classes than this, removing repeated ones first is worth an allocation.
+const REPEATED_CLASSES_MAX: usize = 32;
 
 /// The result of a successful entry check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +92,12 @@ impl Schema {
         entry: &Entry<V>,
         undecoded: &[AttrId],
     ) -> Result<ObjectClassId, SchemaViolation> {
-        let given = self.given_classes(entry)?;
+        let mut given = self.given_classes(entry)?;
+        // Repeated classes are refused later. Until then, each would scan all the others.
+        if given.len() > REPEATED_CLASSES_MAX {
+            let mut seen = HashSet::new();
+            given.retain(|class| seen.insert(class.id));
+        }
         let mut all: Vec<ObjectClassId> = Vec::with_capacity(given.iter().map(|own| 1 + own.ancestors.len()).sum());
         for class in &given {
             all.push(class.id);

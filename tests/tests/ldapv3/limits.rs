@@ -6,8 +6,10 @@ use bindery_model::filter::Filter;
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{ClusterOptions, SUFFIX};
-use bindery_tests::support::{loaded, login, people, single};
+use bindery_tests::support::{dn, loaded, login, people, single};
+use bindery_wire::request::ChangeOperation::Add;
 
+use crate::reads::following;
 use crate::support::{admin, set};
 
 #[test]
@@ -66,4 +68,18 @@ fn a_page_that_just_reaches_the_size_limit_succeeds() {
         assert_eq!((found.outcome.code, found.entries.len()), expected);
         cookie = found.cookie.unwrap_or_default();
     }
+}
+
+#[test]
+fn many_references_to_one_large_entry_are_not_all_followed() {
+    let cluster = loaded(single(), &people(1));
+    let (mut client, own) = (admin(&cluster.nodes[0]), dn("u0"));
+    let members = Vec::from_iter((0..2_000).map(|number| format!("{own}#'{number:b}'B")));
+    let (members, long) = (Vec::from_iter(members.iter().map(String::as_str)), "x".repeat(4 << 20));
+    // The values of an attribute in the RDN stay in the entry's record.
+    let changes: [(_, _, &[&str]); _] =
+        [(Add, "objectClass", &["extensibleObject"]), (Add, "uid", &[&long]), (Add, "uniqueMember", &members)];
+    client.modify(&own, &changes).unwrap().ok();
+    let read = search(&own, "(uid=u0)").base_only().attributes(&["1.1"]);
+    client.with(&[following("uniqueMember", &["1.1"])], |client| client.search(&read)).outcome.is(11);
 }

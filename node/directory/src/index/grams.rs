@@ -51,13 +51,17 @@ pub struct Demand {
     pub exact: bool,
 }
 
+fn begins_character(byte: u8) -> bool {
+    byte & 0xc0 != 0x80
+}
+
 /// Splits normalised text before each byte that is not a UTF-8 continuation byte. This also works
 /// on invalid UTF-8, and splits a value and its substrings consistently.
 fn characters(text: &[u8]) -> Vec<&[u8]> {
     let mut out = Vec::with_capacity(text.len());
     let mut start = 0;
     for at in 1..text.len() {
-        if text[at] & 0xc0 != 0x80 {
+        if begins_character(text[at]) {
             out.push(&text[start..at]);
             start = at;
         }
@@ -100,10 +104,11 @@ pub fn value_keys(normalised: &[u8], mut emit: impl FnMut(&[u8])) {
         write_record_key(Kind::Substring, piece, &mut record);
         emit(&record);
     };
-    let characters = characters(normalised);
-    if characters.len() > LONG_VALUE {
+    // Count first, because the list of characters takes 16 bytes for each.
+    if normalised.iter().skip(1).filter(|byte| begins_character(**byte)).nth(LONG_VALUE - 1).is_some() {
         return emit(LONG_KEY);
     }
+    let characters = characters(normalised);
     if characters.is_empty() {
         return;
     }
@@ -225,7 +230,10 @@ mod tests {
         assert_eq!(shown, ["$ eßö", "= gr", "=grö", "=röß", "=ße ", "=öße", "^größ"]);
         assert_eq!(keys("a").len(), 2);
         assert!(keys("").is_empty());
-        assert_eq!(keys(&"x".repeat(LONG_VALUE + 1)), [LONG_KEY.to_vec()].into());
+        for letter in ["x", "ö"] {
+            assert_eq!(keys(&letter.repeat(LONG_VALUE)).len(), 3);
+            assert_eq!(keys(&letter.repeat(LONG_VALUE + 1)), [LONG_KEY.to_vec()].into());
+        }
     }
 
     proptest! {

@@ -5,6 +5,9 @@
 const POINTS_DEFAULT: usize = 3;
 /// Shorter parts of a name, such as initials, occur in good passwords by chance.
 const NAME_PART_CHARS_MIN: usize = 3;
+/// The personal values that are looked for in a password, and the parts of each. A client chooses
+/// them, and each costs a search.
+const PERSONAL_MAX: usize = 128;
 /// Each class costs a pass over the password. ppm itself reads fewer lines.
 const RULES_MAX: usize = 64;
 
@@ -169,7 +172,11 @@ impl ContentRules {
             return Err(BrokenRule::FewClasses { needed: self.points, classes: names.join(", ") });
         }
         let password = password.to_lowercase();
-        if personal.iter().any(|value| has_part_of(&password, value)) { Err(BrokenRule::Personal) } else { Ok(()) }
+        if personal.iter().take(PERSONAL_MAX).any(|value| has_part_of(&password, value)) {
+            Err(BrokenRule::Personal)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -180,8 +187,10 @@ fn is_special(letter: char) -> bool {
 /// Ignores the domain of an address, or "com" would be forbidden for everybody.
 fn has_part_of(lowercase_password: &str, value: &[u8]) -> bool {
     let value = String::from_utf8_lossy(value).to_lowercase();
-    let mut parts = value.split('@').next().unwrap_or_default().split(|letter: char| !letter.is_alphanumeric());
-    parts.any(|part| part.chars().count() >= NAME_PART_CHARS_MIN && lowercase_password.contains(part))
+    let parts = value.split('@').next().unwrap_or_default().split(|letter: char| !letter.is_alphanumeric());
+    parts
+        .take(PERSONAL_MAX)
+        .any(|part| part.chars().count() >= NAME_PART_CHARS_MIN && lowercase_password.contains(part))
 }
 
 #[cfg(test)]

@@ -18,6 +18,9 @@ use bindery_model::matching::MatchingRule;
 
 /// The most that one entry can bring along: about 100,000 members with SSSD's attributes.
 const BYTES_MAX: u64 = 48 << 20;
+/// The size of the records that one entry may refer to, about a second of copying. Many values can
+/// name the same large entry, and ask for none of its attributes.
+const READ_BYTES_MAX: u64 = 4 << 30;
 /// The names of the entries are only a part of the result. This is a first guess at the whole.
 const BYTES_PER_NAME_BYTE: u64 = 4;
 
@@ -37,13 +40,14 @@ impl ReadView {
         shown: &Shown<'_>,
         dn: &str,
     ) -> Result<Followed, DirectoryError> {
-        let needs = |bytes: u64| {
-            if request.large_bytes < BYTES_MAX {
-                return Ok(Followed::Needs(bytes.max(2 * request.large_bytes).min(BYTES_MAX)));
-            }
+        let refused = |limit: u64| {
             let why =
-                format!("the entries that {dn} refers to take more than {} MiB: read them one by one", BYTES_MAX >> 20);
+                format!("the entries that {dn} refers to take more than {} MiB: read them one by one", limit >> 20);
             Ok(Followed::Refused(OpError::new(OpErrorKind::AdminLimitExceeded, why)))
+        };
+        let needs = |bytes: u64| match request.large_bytes < BYTES_MAX {
+            true => Ok(Followed::Needs(bytes.max(2 * request.large_bytes).min(BYTES_MAX))),
+            false => refused(BYTES_MAX),
         };
         let plain = SearchRequest { types_only: false, extras: Extras::default(), ..*request };
         let matcher = Matcher::new(ResolvedFilter::Undefined);
@@ -52,6 +56,7 @@ impl ReadView {
             Presenter::new(self, asker, &plain, &matcher, selection)
         };
         let (mut found, mut bytes, mut names, mut picker) = (Vec::new(), 0, Picker::default(), Picker::default());
+        let mut read_bytes = 0;
         for (asked, Dereference { attribute, wanted }) in request.extras.dereference.iter().enumerate() {
             if let Some(large) = presenter(std::slice::from_ref(attribute))?.encode(shown, dn, &mut names, &mut 0)? {
                 return needs(bytes + large * BYTES_PER_NAME_BYTE);
@@ -59,7 +64,10 @@ impl ReadView {
             let (target, count) = (presenter(wanted)?, values_in(names.attributes()).count() as u64);
             for (done, value) in (1..).zip(values_in(names.attributes())) {
                 picker.begin();
-                bytes += self.encode_named(&target, value, &mut picker)?.unwrap_or(0);
+                bytes += self.encode_named(&target, value, &mut picker, &mut read_bytes)?.unwrap_or(0);
+                if read_bytes > READ_BYTES_MAX {
+                    return refused(READ_BYTES_MAX);
+                }
                 bytes += (size_of::<Dereferenced>() + value.len() + picker.attributes().len()) as u64;
                 if bytes > request.large_bytes {
                     return needs(bytes / done * count * 5 / 4);
@@ -76,6 +84,7 @@ impl ReadView {
         presenter: &Presenter<'_>,
         value: &[u8],
         picker: &mut Picker,
+        read_bytes: &mut u64,
     ) -> Result<Option<u64>, DirectoryError> {
         let (dn, _) = MatchingRule::UniqueMemberMatch.split_optional_uid(value);
         let Some(name) = NormDn::parse(dn, self.schema()) else { return Ok(None) };
@@ -85,6 +94,7 @@ impl ReadView {
             return Ok(None);
         }
         let bytes = self.store.get_vec(ID2ENTRY, &tables::id_key(id))?.unwrap_or_default();
+        *read_bytes += bytes.len() as u64;
         let entry = stored::parse(id, &bytes)?;
         let dn = Parent::new(self, &entry).dn_of_child(entry.rdn())?;
         let shown = Shown { id, entry: &entry, stored_bytes: bytes.len() as u64, rights: &rights, is_deleted: false };

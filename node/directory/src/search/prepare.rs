@@ -94,6 +94,7 @@ impl ReadView {
         let mut known = Vec::new();
         if let Some(id) = entry_dn.filter(|id| resolved.mentions(*id)) {
             self.named_entries(filter, id, &mut known)?;
+            known.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         }
         let planner = Planner {
             view: &self.store,

@@ -4,6 +4,7 @@ use crate::tree::well_known::EXTENSIBLE_OBJECT;
 use bindery_model::entry::{AttributeDescription, covers_options};
 use bindery_model::filter::{Assertion, AttributeTest, EntryValues, Filter, ResolvedFilter, Tri};
 use bindery_model::schema::{AttrId, AttributeType, ObjectClass, Schema};
+use std::sync::Arc;
 
 /// The requested attributes, resolved against a schema.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -13,9 +14,16 @@ pub struct Selection {
     /// All operational attributes.
     operational: bool,
     /// The named attributes and their subtypes, sorted by id. Omits those that the flags cover.
-    named: Vec<AttributeDescription>,
+    named: Vec<Named>,
     /// If set, only the values that match are selected (RFC 3876).
     matched: Option<ResolvedFilter>,
+}
+
+/// The subtypes of one requested attribute share its options, of which a request may have many.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Named {
+    id: AttrId,
+    options: Option<Arc<[String]>>,
 }
 
 /// One value, presented as an entry.
@@ -59,7 +67,7 @@ impl Selection {
                 }
                 name => {
                     if let Ok(description) = AttributeDescription::parse(name, schema) {
-                        selection.add(&description, schema);
+                        selection.add(description, schema);
                     }
                 }
             }
@@ -112,9 +120,10 @@ impl Selection {
         Some(normals)
     }
 
-    fn add(&mut self, description: &AttributeDescription, schema: &Schema) {
+    fn add(&mut self, description: AttributeDescription, schema: &Schema) {
+        let options = (!description.options.is_empty()).then(|| Arc::from(description.options));
         for id in schema.subtypes(description.id) {
-            self.named.push(AttributeDescription { id: *id, options: description.options.clone() });
+            self.named.push(Named { id: *id, options: options.clone() });
         }
     }
 
@@ -125,14 +134,14 @@ impl Selection {
         let ancestors = class.ancestors.iter().filter_map(|id| schema.object_class_by_id(*id));
         for class in std::iter::once(class).chain(ancestors) {
             for id in class.must.iter().chain(&class.may) {
-                self.add(&AttributeDescription::plain(*id), schema);
+                self.add(AttributeDescription::plain(*id), schema);
             }
         }
     }
 
     /// Returns whether the selection is small enough to be kept for [`Self::reparse`].
     pub(super) fn is_small(&self) -> bool {
-        self.named.capacity() <= 256 && self.matched.is_none() && self.named.iter().all(|own| own.options.is_empty())
+        self.named.capacity() <= 256 && self.matched.is_none() && self.named.iter().all(|own| own.options.is_none())
     }
 
     /// Returns whether nothing is selected.
@@ -159,7 +168,10 @@ impl Selection {
     /// attribute has all the given options.
     pub fn names(&self, id: AttrId, has_options: impl Fn(&[String]) -> bool) -> bool {
         let start = self.named.partition_point(|named| named.id < id);
-        self.named[start..].iter().take_while(|named| named.id == id).any(|named| has_options(&named.options))
+        self.named[start..]
+            .iter()
+            .take_while(|named| named.id == id)
+            .any(|named| has_options(named.options.as_deref().unwrap_or_default()))
     }
 
     /// Returns whether the attribute is selected, by name or by a wildcard.

@@ -302,6 +302,8 @@ fn t28_virtual_attributes_are_filterable_and_selectable() {
     assert_eq!(names(&node, "(numSubordinates=2)"), ["ou=People"]);
     assert_eq!(names(&node, "(entryDN=UID=u2 , ou=people,dc=EXAMPLE,dc=com)"), ["uid=u2"]);
     assert!(names(&node, "(entryDN=uid=none,dc=example,dc=com)").is_empty());
+    let several = ["u2", "none", "u1", "u2"].map(|uid| format!("(entryDN=uid={uid},ou=people,dc=example,dc=com)"));
+    assert_eq!(names(&node, &format!("(|{})", several.concat())), ["uid=u1", "uid=u2"]);
     assert_eq!(names(&node, "(&(entryDN=uid=u2,ou=People,dc=example,dc=com)(sn=One))").len(), 0);
     assert_eq!(names(&node, "(!(hasSubordinates=TRUE))"), ["uid=u1", "uid=u2"]);
     assert_eq!(names(&node, "(subschemaSubentry=cn=Subschema)").len(), 4);

@@ -6,6 +6,8 @@ use bindery_model::schema::Schema;
 
 /// Levels of `and`, `or` and `not`. The parser recurses for each.
 const NESTING_MAX: usize = 32;
+/// Each exclusion has its own copy of the base. This limits the size of all copies.
+const EXCLUSION_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
 pub(crate) struct SubtreeSpecification {
@@ -94,6 +96,9 @@ impl SubtreeSpecification {
         let below =
             |above: &NormDn, text: &str| NormDn::from_key(&[above.key(), NormDn::parse(text, schema)?.key()].concat());
         let base = below(parent, &base)?;
+        if chops.len().saturating_mul(base.key().len()) > EXCLUSION_BYTES_MAX {
+            return None;
+        }
         let exclusions =
             chops.iter().map(|(name, after)| Some((below(&base, name)?, *after))).collect::<Option<_>>()?;
         parser.0.trim().is_empty().then_some(SubtreeSpecification { base, exclusions, minimum, maximum, filter })
@@ -140,7 +145,9 @@ mod tests {
     #[test]
     fn malformed_text_is_refused() {
         let deep = format!("{{ specificationFilter {}item:top }}", "not:".repeat(100_000));
-        for text in ["", "{", "{ base ou=a }", r#"{ base "ou=a }"#, "{ , }", "{ minimum -1 }", "{} x", &deep] {
+        let (base, chops) = ("a".repeat(200), r#"chopBefore:"ou=b","#.repeat(10_000));
+        let wide = format!(r#"{{ base "ou={base}", specificExclusions {{ {chops} }} }}"#);
+        for text in ["", "{", "{ base ou=a }", r#"{ base "ou=a }"#, "{ , }", "{ minimum -1 }", "{} x", &deep, &wide] {
             assert_eq!(selected(text), None, "{text:.40}");
         }
     }

@@ -299,11 +299,13 @@ fn substrings<'v>(
     last: Option<&[u8]>,
     schema: &Schema,
 ) -> Option<Assertion> {
-    let parts = SubstringParts {
+    let mut parts = SubstringParts {
         initial: initial.map(|part| rule.normalize_initial(part, schema)).transpose().ok()?,
         any: any.map(|part| rule.normalize_any(part, schema)).collect::<Result<_, _>>().ok()?,
         last: last.map(|part| rule.normalize_final(part, schema)).transpose().ok()?,
     };
+    // A part such as "-" in a telephone number matches anywhere, but would cost a step per value.
+    parts.any.retain(|part| !part.is_empty());
     Some(Assertion::Substrings { rule, parts })
 }
 

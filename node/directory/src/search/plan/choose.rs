@@ -46,7 +46,7 @@ pub struct Planner<'a> {
     pub(crate) asker: &'a Asker<'a, Published>,
     /// The computed attributes. They are not stored, so an index on one would be empty.
     pub computed: Virtuals,
-    /// The DNs that the filter compares `entryDN` with.
+    /// The DNs that the filter compares `entryDN` with, sorted by key.
     pub named: &'a [NamedEntry],
     pub(crate) adjust: Option<&'a Adjust<'a>>,
 }
@@ -195,7 +195,7 @@ impl Planner<'_> {
                 Assertion::Equality { rule, key }
                     if computed == Virtual::EntryDn && attribute.equality == Some(*rule) =>
                 {
-                    self.named.iter().find(|named| named.key == *key)
+                    self.named.binary_search_by(|named| named.key.cmp(key)).ok().map(|at| &self.named[at])
                 }
                 _ => None,
             };

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use crate::entry::{AttributeDescription, Entry};
 use crate::entry_codec::{StoredEntry, encode};
-use crate::filter::{AttributeTest, EntryValues, Filter, MAX_DEPTH, ResolvedFilter, Tri, WideFilter};
+use crate::filter::{Assertion, AttributeTest, EntryValues, Filter, MAX_DEPTH, ResolvedFilter, Tri, WideFilter};
 use crate::schema::{AttrId, Schema};
 
 /// Returns a shared schema, because parsing it is slow.
@@ -382,6 +382,15 @@ fn resolved_filters_expose_their_items() {
     let mut items = 0;
     resolved.for_each_item(&mut |_, _| items += 1);
     assert_eq!(items, 2);
+}
+
+#[test]
+fn parts_that_normalise_to_nothing_are_dropped() {
+    let resolved = Filter::parse("(telephoneNumber=*-*1*-*-*)").unwrap().resolve(schema());
+    let ResolvedFilter::Item { assertion: Assertion::Substrings { parts, .. }, .. } = &resolved else { panic!() };
+    assert_eq!(parts.any, [b"1"]);
+    let entry = entry(schema(), &[("telephoneNumber", "+49 30")]);
+    check(schema(), &entry, &[("(telephoneNumber=*-*)", Tri::True), ("(telephoneNumber=*-*1*)", Tri::False)]);
 }
 
 proptest! {
