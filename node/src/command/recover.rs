@@ -30,7 +30,8 @@ const EXPLANATION: &str = "\
 this makes the node the only member of a new cluster, keeping everything in its own log.
 Do this only if at least half of the nodes are lost for good. If they can be restarted, do that instead.
 - Recent writes that reached only the failed nodes are lost. If several nodes survive, choose the one whose
-  \"bindery status --data DIR\" shows the highest number under APPLIED.
+  \"bindery status --data DIR\" shows the highest number under APPLIED. On a tie, take the one with the
+  highest last_log in \"bindery status -o json\". Move the data of the others aside instead of deleting it.
 - Writes whose outcome was unknown may take effect.
 - The other nodes of the old cluster must never run again with their data. Empty their data directories so they can rejoin.
 The old data is kept in the data directory, under before-recovery, so the disk needs room for a second store.
