@@ -149,6 +149,15 @@ impl<V> Entry<V> {
         self.attributes.iter().find(|attribute| attribute.description == *description)
     }
 
+    /// Works like [`Entry::get`], but begins at the position `next`, and moves that past the
+    /// match. Looking up the attributes of a similar entry in their order thus takes linear time.
+    pub fn get_from(&self, description: &AttributeDescription, next: &mut usize) -> Option<&Attribute<V>> {
+        let (count, start) = (self.attributes.len(), self.attributes.len().min(*next));
+        let at = (start..count).chain(0..start).find(|at| self.attributes[*at].description == *description)?;
+        *next = at + 1;
+        self.attributes.get(at)
+    }
+
     /// Returns the attribute with exactly this description.
     pub fn get_mut(&mut self, description: &AttributeDescription) -> Option<&mut Attribute<V>> {
         self.attributes.iter_mut().find(|attribute| attribute.description == *description)

@@ -18,9 +18,7 @@ pub(crate) enum Delegation<'a> {
 
 impl<'a> Delegation<'a> {
     pub(crate) fn parse(value: &'a str, schema: &Schema) -> Result<Delegation<'a>, String> {
-        // slapd numbers the values, as in "{0}dn:...".
-        let value =
-            value.strip_prefix('{').and_then(|rest| rest.split_once('}')).map_or(value, |(_, rest)| rest).trim();
+        let value = unnumbered(value);
         let (kind, rest) = value.split_once(':').filter(|(kind, _)| !kind.contains('=')).unwrap_or(("dn", value));
         let unknown = || "write dn:DN, dn.STYLE:DN, group:DN, u:NAME or ldap:///BASE??SCOPE?FILTER".to_owned();
         match kind.to_ascii_lowercase().split(['.', '/']).next() {
@@ -57,6 +55,18 @@ impl<'a> Delegation<'a> {
             _ => Err(unknown()),
         }
     }
+}
+
+/// slapd numbers the values, as in "{0}dn:...".
+fn unnumbered(value: &str) -> &str {
+    value.strip_prefix('{').and_then(|rest| rest.split_once('}')).map_or(value, |(_, rest)| rest).trim()
+}
+
+/// Returns whether parsing `value` may compile a regular expression or a filter.
+pub(crate) fn is_costly_delegation(value: &[u8]) -> bool {
+    let value = String::from_utf8_lossy(value);
+    let kind = unnumbered(&value).split_once(':').map(|(kind, _)| kind.to_ascii_lowercase());
+    kind.is_some_and(|kind| kind.starts_with("ldap") || kind.contains("regex"))
 }
 
 /// Refuses a value that would silently cover nobody. Apply does not call it, because the logs of

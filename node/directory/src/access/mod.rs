@@ -50,7 +50,7 @@ pub(crate) use asker::{Asker, Granted, meets};
 pub(crate) use client::{Lookup, Subject};
 pub use compiled::AccessRules;
 pub use covered::covers;
-pub(crate) use delegation::{Delegation, check_delegations};
+pub(crate) use delegation::{Delegation, check_delegations, is_costly_delegation};
 pub(crate) use dependence::{Dependence, Touched};
 pub use identity::Identity;
 pub use limits::{Limit, Limits, check_limits};

@@ -3,8 +3,7 @@
 //! Apply and loads are more lenient, because logs and dumps of the first release may contain what
 //! is refused here. For the same reason, clients can always delete such values.
 
-use crate::access::check_delegations;
-use crate::access::{Identity, Rights, no_access};
+use crate::access::{Identity, Rights, check_delegations, is_costly_delegation, no_access};
 use crate::command::PROTOCOL_LEVEL;
 use crate::error::{OpError, OpErrorKind};
 use crate::search::walk::Walk;
@@ -16,6 +15,49 @@ use crate::tree::name::Name;
 use crate::tree::tables::ROOT_ID;
 use bindery_model::dn::NormDn;
 use bindery_model::entry::AttributeDescription;
+use bindery_model::schema::AttributeType;
+use bindery_model::syntax::Syntax;
+
+/// The length of the amount of an increment. Apply adds it to every value of the attribute.
+const AMOUNT_BYTES_MAX: usize = 64;
+/// The patterns and URLs of `authzTo` and `authzFrom` in one request of an account. Compiling a
+/// pattern can take 3,000 times its length.
+const COSTLY_DELEGATION_BYTES_MAX: usize = 8 << 10;
+
+pub(crate) fn check_amounts(amounts: &[Vec<u8>]) -> Result<(), OpError> {
+    if amounts.iter().any(|amount| amount.len() > AMOUNT_BYTES_MAX) {
+        let why =
+            format!("the amount of an increment has at most {AMOUNT_BYTES_MAX} digits; replace the value instead");
+        return Err(OpError::new(OpErrorKind::AdminLimitExceeded, why));
+    }
+    Ok(())
+}
+
+/// The bytes of one request that [`check_values`] must compile, before any check of access.
+#[derive(Default)]
+pub(crate) struct CostlyDelegations(usize);
+
+impl CostlyDelegations {
+    pub(crate) fn count(
+        &mut self,
+        identity: &Identity,
+        attribute: &AttributeType,
+        values: &[Vec<u8>],
+    ) -> Result<(), OpError> {
+        if attribute.syntax != Syntax::Authz || *identity == Identity::Admin {
+            return Ok(());
+        }
+        self.0 += values.iter().filter(|value| is_costly_delegation(value)).map(Vec::len).sum::<usize>();
+        if self.0 > COSTLY_DELEGATION_BYTES_MAX {
+            let (name, kib) = (attribute.name(), COSTLY_DELEGATION_BYTES_MAX >> 10);
+            let why = format!(
+                "attribute {name}: only the administrator can write over {kib} KiB of patterns and URLs at once"
+            );
+            return Err(OpError::new(OpErrorKind::AdminLimitExceeded, why));
+        }
+        Ok(())
+    }
+}
 
 /// Refuses to store values under an unknown option (RFC 4512 2.5), and malformed certificates.
 /// Names a stray space, which apply would report only as a syntax error.
@@ -57,6 +99,27 @@ pub(crate) fn check_values(
         checked.and_then(|()| attribute.syntax.validate_x509(value)).map_err(|error| {
             OpError::new(OpErrorKind::InvalidAttributeSyntax, format!("attribute {name}, value {}: {error}", index + 1))
         })?;
+    }
+    Ok(())
+}
+
+/// Refuses a rename that would let an account put an entry under the administrator's DN. That
+/// entry gets a copy of the administrator's next password, which `by self` could read.
+pub(crate) fn check_new_name(
+    view: &ReadView,
+    identity: &Identity,
+    old: &NormDn,
+    (rdn, parent): (&str, &NormDn),
+) -> Result<(), OpError> {
+    if *identity == Identity::Admin {
+        return Ok(());
+    }
+    let key = |dn: &str| NormDn::parse(dn, view.schema()).map(|name| name.key());
+    let (Some(admin), Some(rdn)) = (key(view.settings().admin_text()), key(rdn)) else { return Ok(()) };
+    let new = [parent.key(), rdn].concat();
+    // A subtree could bring the entry along.
+    if admin.starts_with(&new) && new != old.key() {
+        return Err(no_access("give an entry the administrator's DN, or one above it"));
     }
     Ok(())
 }

@@ -40,6 +40,8 @@ pub(crate) struct Batch {
     pub(crate) began_load: bool,
     /// The work on references that the current command may still do.
     pub(super) repair_budget: usize,
+    /// The work on stored values that the modifies of the current log entry may still do.
+    pub(super) compare_budget_bytes: usize,
     /// The connection of the current command's client.
     pub(super) peer: Option<Box<Peer>>,
     /// The numbers that a deferred search for a free one has passed. They must survive a rollback,
@@ -107,6 +109,7 @@ impl Batch {
             digest_wanted: false,
             began_load: false,
             repair_budget: 0,
+            compare_budget_bytes: 0,
             peer: None,
             passed: None,
         }

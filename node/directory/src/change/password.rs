@@ -6,12 +6,14 @@ use super::batch::Batch;
 use super::context::Context;
 use crate::access::{Identity, Rights};
 use crate::command::OPTIONS_LEVEL;
-use crate::error::{OpError, Stop};
-use crate::password_policy::{AccountState, DISABLED, PasswordPolicy, PasswordRefusal, governing};
-use crate::settings::{CONFORMANCE_LEVEL, RELATIONS_LEVEL};
+use crate::error::{OpError, OpErrorKind, Stop};
+use crate::password_policy::{AccountState, DISABLED, PASSWORDS_MAX, PasswordPolicy, PasswordRefusal, governing};
+use crate::settings::{BOUNDS_LEVEL, CONFORMANCE_LEVEL, RELATIONS_LEVEL};
 use crate::tree::stamp;
 use bindery_model::entry::{AttributeDescription, Entry};
+use bindery_model::modify::{ModOp, Modification};
 use bindery_model::schema::{AttrId, Schema};
+use std::collections::BTreeSet;
 
 /// Octet String, the syntax of `userPassword` in a value of `pwdHistory` (5.3.5).
 const PASSWORD_SYNTAX: &str = "1.3.6.1.4.1.1466.115.121.1.40";
@@ -38,7 +40,7 @@ fn policy_of(batch: &Batch, entry: &Entry) -> Result<Option<PasswordPolicy>, Sto
         OPTIONS_LEVEL.. => entry.plain_values(id).first().map(Vec::as_slice),
         _ => entry.values_of(id).next(),
     });
-    let found = governing(&batch.txn, &batch.config, own)?;
+    let found = governing(&batch.txn, &batch.config, &batch.state.repairs, own)?;
     let note_success_s = batch.config.settings.in_force().note_success_s.unwrap_or(0);
     Ok(found.map(|(_, policy)| PasswordPolicy { note_success_s, ..policy }))
 }
@@ -88,6 +90,26 @@ pub(crate) fn is_concerned(schema: &Schema, changed: &[AttrId]) -> bool {
     changed.iter().any(|id| ids.contains(&Some(*id)))
 }
 
+/// Returns whether `steps` end by setting the password, even if to its present value.
+pub(crate) fn is_replaced(schema: &Schema, steps: &[Modification]) -> bool {
+    let password = schema.attribute_id(b"userPassword");
+    let last = steps.iter().rfind(|step| Some(step.description.id) == password);
+    last.is_some_and(|step| step.op == ModOp::Replace && !step.values.is_empty())
+}
+
+/// Refuses to add passwords beyond [`PASSWORDS_MAX`], under whatever options.
+pub(crate) fn require_few(schema: &Schema, old: &Entry, new: &Entry) -> Result<(), OpError> {
+    let Some(password) = schema.attribute_id(b"userPassword") else { return Ok(()) };
+    let count = new.values_of(password).count();
+    if count > PASSWORDS_MAX && count > old.values_of(password).count() {
+        return Err(OpError::new(
+            OpErrorKind::UnwillingToPerform,
+            format!("an entry has at most {PASSWORDS_MAX} passwords"),
+        ));
+    }
+    Ok(())
+}
+
 /// Updates the state of account `id` after a modify has turned `old` into `new`, and enforces its
 /// policy. The receiving node has already checked quality and history, which need the cleartext
 /// password.
@@ -97,6 +119,7 @@ pub(crate) fn modified(
     id: u64,
     (old, new): (&Entry, &mut Entry),
     changed: &[AttrId],
+    is_replaced: bool,
 ) -> Result<(), Stop> {
     let schema = &*batch.config.schema;
     // A modify decodes the account's state only if it is concerned.
@@ -107,14 +130,17 @@ pub(crate) fn modified(
         let id = schema.attribute_id(name.as_bytes());
         id.filter(|id| changed.contains(id))
     };
-    let Some(password) = touched("userPassword") else {
-        // A manual unlock must clear the failures, or the next one would lock the account again.
+    // A manual unlock must clear the failures, or the next one would lock the account again.
+    let complete_unlock = |new: &mut Entry| {
         if touched("pwdAccountLockedTime").is_some_and(|id| !new.has(id)) {
             let before = AccountState::of(new, schema);
             let mut state = before.clone();
             state.unlock();
             state.write(&before, new, schema);
         }
+    };
+    let Some(password) = touched("userPassword") else {
+        complete_unlock(new);
         return Ok(());
     };
     let Some(policy) = policy_of(batch, new)? else { return Ok(()) };
@@ -126,6 +152,16 @@ pub(crate) fn modified(
     let (had, has) = (old.values_of(password).count(), new.values_of(password).count());
     if has > 1 && has >= had {
         return Err(OpError::from(PasswordRefusal::MoreThanOne).into());
+    }
+    // Only a new password lifts a lock and restarts the age.
+    let is_new = !BTreeSet::from_iter(new.values_of(password)).is_subset(&old.values_of(password).collect());
+    if batch.state.feature_level >= BOUNDS_LEVEL && !is_replaced && !is_new {
+        complete_unlock(new);
+        if let Some(changed_time) = schema.attribute_id(b"pwdChangedTime").filter(|_| has == 0) {
+            new.remove(&AttributeDescription::plain(changed_time));
+        }
+        remember(schema, password, (old, new), policy.history(), context.time_us);
+        return Ok(());
     }
     let before = AccountState::of(new, schema);
     let mut state = before.clone();
@@ -156,9 +192,10 @@ fn remember(schema: &Schema, password: AttrId, (old, new): (&Entry, &mut Entry),
     let Some(history) = schema.attribute_id(b"pwdHistory") else { return };
     let mut values = new.plain_values(history).to_vec();
     let time = stamp::generalized_time(time_us);
-    for gone in old.values_of(password).filter(|value| new.values_of(password).all(|now| now != *value)) {
+    let (kept, mut known) = (BTreeSet::from_iter(new.values_of(password)), BTreeSet::from_iter(values.clone()));
+    for gone in old.values_of(password).filter(|value| !kept.contains(value)) {
         let value = [format!("{time}#{PASSWORD_SYNTAX}#{}#", gone.len()).as_bytes(), gone].concat();
-        if !values.contains(&value) {
+        if known.insert(value.clone()) {
             values.push(value);
         }
     }

@@ -74,18 +74,16 @@ impl Differences<'_> {
     }
 
     fn compare(&mut self, old: &Entry, new: &Entry, skip: impl Fn(&AttributeDescription) -> bool) {
-        let mut kept = 0;
-        for (at, attribute) in new.attributes.iter().enumerate() {
-            // Most attributes keep their position.
-            let in_place = old.attributes.get(at).filter(|own| own.description == attribute.description);
-            let before = in_place.or_else(|| old.get(&attribute.description));
+        let (mut kept, mut next) = (0, 0);
+        for attribute in &new.attributes {
+            let before = old.get_from(&attribute.description, &mut next);
             kept += usize::from(before.is_some());
             if !skip(&attribute.description) {
                 self.push(&attribute.description, before.map_or(&[], |own| &own.values), &attribute.values);
             }
         }
         if kept < old.attributes.len() {
-            for gone in old.attributes.iter().filter(|own| new.get(&own.description).is_none()) {
+            for gone in old.attributes.iter().filter(|own| new.get_from(&own.description, &mut next).is_none()) {
                 self.push(&gone.description, &gone.values, &[]);
             }
         }

@@ -15,7 +15,7 @@ use crate::index::IndexTypes;
 use crate::index::idset::IdSet;
 use crate::index::posting::{self, KeyRange};
 use crate::index::record::{Kind, ORDERED_MAX, record_key};
-use crate::settings::{REFERENCE_PLACEHOLDER, Reference};
+use crate::settings::{BOUNDS_LEVEL, REFERENCE_PLACEHOLDER, Reference};
 use crate::tree::records::Records;
 use crate::tree::stored::{self, Loaded};
 use crate::tree::tables::{self, VALUES};
@@ -70,6 +70,12 @@ impl Batch {
         if repair.new_uid.is_some() && self.state.feature_level >= LOCKS_LEVEL {
             repair.new_uid = naming_uid(&repair.new_dn, &after, &self.config.schema).or(repair.new_uid);
         }
+        if let Some((_, _, id)) = new.filter(|_| context.identity != Identity::Admin)
+            && self.state.feature_level >= BOUNDS_LEVEL
+            && self.is_new_uid_taken(&repair, id)?
+        {
+            repair.new_uid = None;
+        }
         if self.advance(context, &mut repair)? {
             return Ok(0);
         }
@@ -79,6 +85,18 @@ impl Batch {
         self.txn.put(tables::META, &tables::repair_key(repair.index), &prost::Message::encode_to_vec(&repair))?;
         Arc::make_mut(&mut self.state.repairs).push(repair);
         Ok(context.position.index)
+    }
+
+    /// Returns whether an entry other than `renamed` has the new uid. Its owner would get the
+    /// groups of the old one. Whoever may rename any entry could thus join each group that lists a
+    /// free uid.
+    fn is_new_uid_taken(&mut self, repair: &Repair, renamed: u64) -> Result<bool, DirectoryError> {
+        let references = self.config.references.clone();
+        let (Some(uid), Some(reference)) = (&repair.new_uid, references.iter().find(|own| own.link == Link::Uid))
+        else {
+            return Ok(false);
+        };
+        Ok(self.is_in_use(repair, reference, uid, Some(renamed))? == Some(true))
     }
 
     /// Takes one step of the unfinished repairs, oldest first.
@@ -140,7 +158,7 @@ impl Batch {
             if posting::count(&self.txn, tree, &record_key(Kind::Equality, &key))? == 0 {
                 continue;
             }
-            let Some(is_in_use) = self.is_in_use(repair, reference, value)? else { return Ok(None) };
+            let Some(is_in_use) = self.is_in_use(repair, reference, value, None)? else { return Ok(None) };
             targets.extend((!is_in_use).then_some(key));
         }
         Ok(Some(targets))
@@ -152,6 +170,7 @@ impl Batch {
         repair: &Repair,
         reference: &Reference,
         value: &[u8],
+        except: Option<u64>,
     ) -> Result<Option<bool>, DirectoryError> {
         let schema = self.config.schema.clone();
         let keys = [reference.rule, MatchingRule::CaseIgnoreMatch].map(|rule| rule.normalize(value, &schema));
@@ -160,7 +179,7 @@ impl Batch {
         for other in posting::read(&self.txn, uids, &record_key(Kind::Equality, &uid_key), 0)?.iter_from(0) {
             let is_key = |own| reference.rule.normalize(own, &schema).is_ok_and(|own| own == key);
             let Some(Loaded { entry, .. }) = stored::load_listed(&self.txn, other)? else { continue };
-            if entry.values_of(uid).any(is_key) && self.shares_context(repair, other)? {
+            if Some(other) != except && entry.values_of(uid).any(is_key) && self.shares_context(repair, other)? {
                 return Ok(Some(true));
             }
         }
@@ -173,7 +192,7 @@ impl Batch {
         let references = self.config.references.clone();
         for value in std::mem::take(&mut repair.old_uids) {
             for reference in references.iter().filter(|own| own.link == Link::Uid) {
-                if self.is_in_use(repair, reference, &value)? != Some(true) {
+                if self.is_in_use(repair, reference, &value, None)? != Some(true) {
                     repair.old_uids.push(value);
                     break;
                 }
@@ -277,7 +296,7 @@ impl Batch {
         loaded: Loaded,
         steps: Vec<Modification>,
     ) -> Result<(), Stop> {
-        let rewrite = Rewrite::decide(self, id, loaded, steps, Leniency::default())?;
+        let rewrite = Rewrite::decide(self, id, loaded, steps, Leniency::default(), &mut { usize::MAX })?;
         rewrite.validate(self)?;
         rewrite.write(self, context, Some(repair.index))
     }

@@ -23,6 +23,25 @@ use bindery_model::schema::{AttrId, AttributeType, ObjectClassId, Schema};
 /// The size to which an account can grow an entry, about two million members. A delete reads the
 /// whole entry into memory on every node, and again at each start if that has killed the node.
 const GROWN_BYTES_MAX: u64 = 128 << 20;
+/// The work on stored values that the modifies of an account may cause with one log entry. Other
+/// writes wait for up to a second.
+pub(super) const COMPARED_BYTES_MAX: usize = 256 << 20;
+/// The attributes with options that an account can give to an entry. The schema limits the others.
+/// Each step of a modify looks through all of them.
+const TAGGED_MAX: usize = 1_000;
+
+/// Counts the descriptions that have options.
+pub(super) fn tagged<'a>(descriptions: impl IntoIterator<Item = &'a AttributeDescription>) -> usize {
+    descriptions.into_iter().filter(|own| !own.options.is_empty()).count()
+}
+
+pub(super) fn require_few_tagged(count: usize) -> Result<(), OpError> {
+    if count > TAGGED_MAX {
+        let what = format!("only the administrator can give an entry more than {TAGGED_MAX} attributes with options");
+        return Err(OpError::new(OpErrorKind::AdminLimitExceeded, what));
+    }
+    Ok(())
+}
 
 /// A modification that has been computed but not written.
 pub(super) struct Rewrite {
@@ -37,12 +56,14 @@ pub(super) struct Rewrite {
 }
 
 impl Rewrite {
+    /// Applies `steps` to a copy of the entry. See [`apply_leniently`] for `budget_bytes`.
     pub(super) fn decide(
         batch: &Batch,
         id: u64,
         mut old: Loaded,
         mut steps: Vec<Modification>,
         leniency: Leniency,
+        budget_bytes: &mut usize,
     ) -> Result<Rewrite, Stop> {
         let large = modify_large::decide(batch, id, &mut old, &steps, leniency)?;
         steps.retain(|step| old.large.iter().all(|(own, _)| *own != step.description));
@@ -53,7 +74,7 @@ impl Rewrite {
         };
         let mut entry = Entry { attributes: old.entry.attributes.iter().map(copy).collect() };
         let in_line = steps.iter().map(|step| step.description.id).collect();
-        apply_leniently(&mut entry, steps, &batch.config.schema, leniency).map_err(modify_error)?;
+        apply_leniently(&mut entry, steps, &batch.config.schema, leniency, budget_bytes).map_err(modify_error)?;
         Ok(Rewrite { id, old, entry, in_line, large, overrides: Vec::new() })
     }
 
@@ -103,6 +124,16 @@ impl Rewrite {
         Ok(())
     }
 
+    /// Refuses to give the entry more than [`TAGGED_MAX`] attributes with options.
+    pub(super) fn require_few_options(&self) -> Result<(), OpError> {
+        let count = |entry: &Entry| tagged(entry.attributes.iter().map(|own| &own.description));
+        let now = count(&self.entry);
+        if now > count(&self.old.entry) {
+            require_few_tagged(now + tagged(self.old.large.iter().map(|(description, _)| description)))?;
+        }
+        Ok(())
+    }
+
     /// Writes the entry, or refuses it before the first write if it is too large. `repair` is the
     /// log index of the rename or deletion that has caused the change.
     pub(super) fn write(self, batch: &mut Batch, context: &Context, repair: Option<u64>) -> Result<(), Stop> {
@@ -141,8 +172,8 @@ fn check_against(
 ) -> Result<ObjectClassId, SchemaViolation> {
     let schema = &*batch.config.schema;
     let structural = schema.check_structure(new, undecoded)?;
-    for (at, attribute) in new.attributes.iter().enumerate() {
-        // Most attributes keep their position.
+    let mut next = 0;
+    for attribute in &new.attributes {
         let covers = |other: &Attribute| {
             if other == attribute {
                 return true;
@@ -150,19 +181,19 @@ fn check_against(
             // Removing some DNs cannot make the others invalid. Other values can name a definition
             // that has been dropped, and every version must refuse those alike.
             let mut before = other.values.iter();
-            other.description == attribute.description
-                && !attribute.values.is_empty()
+            !attribute.values.is_empty()
                 && schema.attribute_by_id(other.description.id).is_some_and(|own| own.syntax.is_dn_valued())
                 && attribute.values.iter().all(|value| before.any(|own| own == value))
         };
-        if old.attributes.get(at).is_some_and(covers) || old.get(&attribute.description).is_some_and(covers) {
+        let before = old.get_from(&attribute.description, &mut next);
+        if before.is_some_and(covers) {
             continue;
         }
         let Some(attribute_type) = schema.attribute_by_id(attribute.description.id) else {
             return Err(SchemaViolation::UnknownAttribute(attribute.description.id.0));
         };
         let is_extended = |old| gains_one_valid_dn(schema, attribute_type, old, attribute);
-        if batch.state.feature_level < PHOTOS_LEVEL || !old.get(&attribute.description).is_some_and(is_extended) {
+        if batch.state.feature_level < PHOTOS_LEVEL || !before.is_some_and(is_extended) {
             schema.check_values(attribute_type, attribute)?;
         }
     }

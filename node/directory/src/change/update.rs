@@ -4,6 +4,7 @@ use super::batch::{self, Batch};
 use super::context::Context;
 use super::op::{add, bulk_load, configure, delete, modify, modify_dn};
 use super::references::STEP_BUDGET;
+use super::rewrite::COMPARED_BYTES_MAX;
 use super::{assertion, read_entry};
 use crate::access::Identity;
 use crate::command::{Command, Done, LOCKS_LEVEL, Operation, PROTOCOL_LEVEL, SetAdmin, WriteControls};
@@ -45,7 +46,7 @@ impl Batch {
             ..*entry
         };
         if self.state.feature_level >= LOCKS_LEVEL {
-            require_active(&self.txn, &self.config, &context.identity, || context.time_us as i64)?;
+            require_active(&self.txn, &self.config, &self.state.repairs, &context.identity, || context.time_us as i64)?;
         }
         self.peer = command.peer;
         let is_restricted = context.identity != Identity::Admin;
@@ -55,6 +56,10 @@ impl Batch {
         bulk_load::refuse_conflict(self, &operation)?;
         self.defer_interference(&operation)?;
         self.repair_budget = STEP_BUDGET;
+        // The updates of a transaction share this budget.
+        if entry.ordinal == 0 {
+            self.compare_budget_bytes = COMPARED_BYTES_MAX;
+        }
         if command.assertion.is_some() || self.config.access_uses_groups && is_restricted {
             // Membership is read from the indexes.
             self.deltas.write(&mut self.txn)?;

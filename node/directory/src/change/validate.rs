@@ -129,7 +129,7 @@ pub(crate) fn modify_error(error: ModifyError) -> OpError {
         }
         ModifyError::NoValues { .. } | ModifyError::NotOneIncrement { .. } => OpErrorKind::Protocol,
         ModifyError::UnknownAttribute(_) => OpErrorKind::UndefinedAttributeType,
-        ModifyError::TooCostly => OpErrorKind::AdminLimitExceeded,
+        ModifyError::TooCostly | ModifyError::OverBudget => OpErrorKind::AdminLimitExceeded,
     };
     OpError::new(kind, error.to_string())
 }

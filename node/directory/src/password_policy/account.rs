@@ -5,12 +5,13 @@ use super::policy::PasswordPolicy;
 use crate::access::{Identity, require_known};
 use crate::command::{OPTIONS_LEVEL, PROTOCOL_LEVEL};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
-use crate::settings::Configuration;
+use crate::groups::Repair;
+use crate::settings::{BOUNDS_LEVEL, Configuration};
 use crate::tree::dit::{self, Resolved};
 use crate::tree::records::Records;
 use crate::tree::stamp;
 use crate::tree::tables::{self, ID2ENTRY};
-use bindery_model::dn::Dn;
+use bindery_model::dn::{Dn, NormDn};
 use bindery_model::entry::{AttributeDescription, Entry};
 use bindery_model::entry_codec::StoredEntry;
 use bindery_model::schema::Schema;
@@ -20,6 +21,9 @@ use bindery_model::syntax::generalized_time_us;
 pub(crate) const DISABLED: &str = "nsAccountLock";
 /// The `pwdAccountLockedTime` of a lock that does not end.
 pub const LOCKED_FOREVER: &str = "000001010000Z";
+/// The passwords that anybody but the administrator can give to an entry. Every login verifies all
+/// of them.
+pub const PASSWORDS_MAX: usize = 16;
 
 /// The state of an account. Times are in microseconds since 1970, and lists are sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -157,10 +161,12 @@ pub struct Account {
 pub(crate) fn governing(
     records: &impl Records,
     config: &Configuration,
+    repairs: &[Repair],
     own: Option<&[u8]>,
 ) -> Result<Option<(u64, PasswordPolicy)>, DirectoryError> {
     let Configuration { schema, settings, .. } = config;
     let own = own.map(|own| Dn::parse(own).and_then(|dn| dn.normalize(schema)));
+    let own = own.and_then(|own| own.map(|name| repaired(config, repairs, name)).transpose());
     let name = match &own {
         Some(Ok(name)) => Some(name),
         Some(Err(_)) => None,
@@ -173,11 +179,26 @@ pub(crate) fn governing(
     Ok(policy.flatten().map(|policy| (id, PasswordPolicy { idles_from_creation, ..policy })))
 }
 
+/// Returns what the `pwdPolicySubentry` that has `name` will be after the unfinished `repairs`.
+/// Until then, the account would have no policy, and so no lock.
+fn repaired(config: &Configuration, repairs: &[Repair], name: NormDn) -> Option<NormDn> {
+    if repairs.is_empty() || config.feature_level < BOUNDS_LEVEL {
+        return Some(name);
+    }
+    let (attribute, key) = (config.schema.attribute_id(b"pwdPolicySubentry"), name.key());
+    let follows = config.references.iter().any(|own| Some(own.attribute) == attribute);
+    match repairs.iter().find(|repair| follows && key.starts_with(&repair.old_key)) {
+        Some(repair) => NormDn::from_key(&repair.current(&key)?),
+        None => Some(name),
+    }
+}
+
 /// Reads account `id`. Returns `None` if the entry does not exist, or if its state does not matter
 /// (see [`Account`]).
 pub(crate) fn account(
     records: &impl Records,
     config: &Configuration,
+    repairs: &[Repair],
     id: u64,
 ) -> Result<Option<Account>, DirectoryError> {
     let found = stored(records, id, |entry| {
@@ -185,7 +206,7 @@ pub(crate) fn account(
         (own, AccountState::of_stored(&entry, config))
     })?;
     let Some((own, state)) = found else { return Ok(None) };
-    let governing = governing(records, config, own.as_deref())?;
+    let governing = governing(records, config, repairs, own.as_deref())?;
     let note_success_s = config.settings.in_force().note_success_s.unwrap_or(0);
     if governing.is_none() && note_success_s == 0 && !state.disabled {
         return Ok(None);
@@ -200,6 +221,7 @@ pub(crate) fn account(
 pub(crate) fn require_active(
     records: &impl Records,
     config: &Configuration,
+    repairs: &[Repair],
     identity: &Identity,
     now_us: impl FnOnce() -> i64,
 ) -> Result<bool, Stop> {
@@ -210,7 +232,7 @@ pub(crate) fn require_active(
     let end_us = match stored(records, id, has_lock)? {
         None => Some(i64::MIN),
         Some(false) => None,
-        Some(true) => account(records, config, id)?.and_then(|account| account.state.access_ends_us()),
+        Some(true) => account(records, config, repairs, id)?.and_then(|account| account.state.access_ends_us()),
     };
     if end_us.is_some_and(|end_us| end_us <= now_us()) {
         require_known(records, identity)?;

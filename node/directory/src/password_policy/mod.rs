@@ -12,7 +12,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-pub use account::{Account, AccountState, LOCKED_FOREVER};
+pub use account::{Account, AccountState, LOCKED_FOREVER, PASSWORDS_MAX};
 pub(crate) use account::{DISABLED, account, governing, remembered, require_active};
 pub use judge::{Lock, PasswordRefusal};
 pub use policy::{PasswordPolicy, QualityCheck};

@@ -11,7 +11,7 @@ impl ReadView {
     /// Returns the account of entry `id`. Returns `None` if the entry does not exist or no account
     /// state is tracked for it.
     pub fn account(&self, id: u64) -> Result<Option<Account>, DirectoryError> {
-        account(&self.store, &self.config, id)
+        account(&self.store, &self.config, &self.repairs, id)
     }
 
     /// Returns whether `identity` may set the password of entry `id`. An unauthorised client must
@@ -41,12 +41,12 @@ impl ReadView {
     /// Refuses a client whose account has been deleted or deliberately locked. Otherwise returns
     /// whether its access ends at a later time.
     pub fn require_active(&self, identity: &Identity, now_us: impl FnOnce() -> i64) -> Result<bool, OpError> {
-        Ok(require_active(&self.store, &self.config, identity, now_us)?)
+        Ok(require_active(&self.store, &self.config, &self.repairs, identity, now_us)?)
     }
 
     /// Returns the policy that governs an entry whose `pwdPolicySubentry` is `own`.
     pub fn password_policy(&self, own: Option<&[u8]>) -> Result<Option<PasswordPolicy>, DirectoryError> {
-        Ok(governing(&self.store, &self.config, own)?.map(|(_, policy)| policy))
+        Ok(governing(&self.store, &self.config, &self.repairs, own)?.map(|(_, policy)| policy))
     }
 
     /// Adds `pwdChangedTime` and `pwdReset`, as the policy requires, to a new entry whose password

@@ -9,7 +9,7 @@ use super::selection::Selection;
 use crate::access::{Identity, Table};
 use crate::error::{DirectoryError, OpError, OpErrorKind};
 use crate::groups::Groups;
-use crate::settings::Configuration;
+use crate::settings::{BOUNDS_LEVEL, Configuration};
 use crate::state::view::ReadView;
 use crate::tree::dit;
 use crate::tree::full_entry::FullEntry;
@@ -107,7 +107,8 @@ pub(crate) fn evaluate<R: Records>(
     let bytes = records.record(ID2ENTRY, &tables::id_key(id), <[u8]>::to_vec)?.ok_or_else(lost)?;
     let entry =
         StoredEntry::parse(&bytes).map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))?;
-    let whole = FullEntry::new(records, &config.schema, id, &entry);
+    let mut whole = FullEntry::new(records, &config.schema, id, &entry);
+    whole.scans_for_free = config.feature_level < BOUNDS_LEVEL;
     let dn = || dit::dn_text(records, id)?.ok_or_else(lost);
     Candidate { rights, virtuals: &config.virtuals, whole, inherited: None, dn }
         .evaluate(filter, groups, &mut { LOOKS_AT_ONCE })

@@ -158,6 +158,15 @@ impl ReadView {
         })
     }
 
+    /// Returns `identity` under the DN that its entry has now, rather than that of its bind.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn as_named_now(&self, identity: &Identity) -> Result<Identity, OpError> {
+        let Identity::User { dn, id } = identity else { return Ok(identity.clone()) };
+        Ok(Identity::User { dn: self.dn_of(*id)?.unwrap_or_else(|| dn.clone()), id: *id })
+    }
+
     /// Returns whether a value of `attribute` in the entry of `holder` covers `candidate`. As in
     /// slapd, `client` needs the right `auth` on the attribute.
     fn admits(

@@ -35,7 +35,7 @@ impl ReadView {
 
     /// Returns the entry id of the policy for an account whose `pwdPolicySubentry` is `own`.
     pub fn password_policy_id(&self, own: Option<&[u8]>) -> Result<Option<u64>, DirectoryError> {
-        Ok(governing(&self.store, &self.config, own)?.map(|(id, _)| id))
+        Ok(governing(&self.store, &self.config, &self.repairs, own)?.map(|(id, _)| id))
     }
 
     /// Reads the checker of the policy in entry `id`.

@@ -5,7 +5,9 @@ use super::plain_names::PlainNames;
 use super::relations::{IdRange, Reference};
 use super::replicated::Settings;
 use super::unique::Unique;
-use crate::access::{AccessRules, Asker, Identity, LimitRules, Lookup, Mapping, PASSWORD_ATTRIBUTES, Peer, Rule};
+use crate::access::{
+    AccessRules, Asker, FOREIGN_SECRETS, Identity, LimitRules, Lookup, Mapping, PASSWORD_ATTRIBUTES, Peer, Rule,
+};
 use crate::groups::{GroupRules, GroupSource, LastUrls, Link, Repair};
 use crate::index::Indexes;
 use crate::tree::out_of_line::Layout;
@@ -21,6 +23,9 @@ pub const CONFORMANCE_LEVEL: u32 = 3;
 /// The feature level from which small photos are stored out of line too. Apply also skips some
 /// needless work, and records all values of a renamed entry.
 pub(crate) const PHOTOS_LEVEL: u32 = 7;
+/// The feature level from which apply limits more of the work that an account can cause. It also
+/// closes gaps in the protection of accounts.
+pub(crate) const BOUNDS_LEVEL: u32 = 10;
 /// Secrets that the history leaves out in addition to the password attributes.
 const KEY_ATTRIBUTES: [&str; 4] = ["authPassword", "userPKCS12", "pKCS8PrivateKey", "oathSecret"];
 
@@ -91,7 +96,9 @@ impl Configuration {
             true => AccessRules::new(&settings.access_rules_at(feature_level), &schema),
             false => AccessRules::as_first_release(settings.access_rules_at(feature_level), &schema),
         };
-        let passwords = PASSWORD_ATTRIBUTES.iter().chain(&KEY_ATTRIBUTES).filter_map(|name| schema.attribute(name));
+        let foreign = FOREIGN_SECRETS.iter().filter(|_| feature_level >= BOUNDS_LEVEL);
+        let passwords =
+            PASSWORD_ATTRIBUTES.iter().chain(&KEY_ATTRIBUTES).chain(foreign).filter_map(|name| schema.attribute(name));
         let collective = schema.attributes().filter(|own| own.collective).map(|own| own.id);
         Configuration {
             access_uses_groups: has_relations

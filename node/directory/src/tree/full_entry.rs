@@ -18,13 +18,16 @@ pub(crate) struct FullEntry<'a, R> {
     pub(crate) schema: &'a Schema,
     pub(crate) id: u64,
     entry: &'a StoredEntry<'a>,
+    /// Whether [`EntryValues::any_equal`] hides the values that it scans in vain from the visitor,
+    /// and so from the filter's budget. Assertions do that below feature level 10.
+    pub(crate) scans_for_free: bool,
     /// Holds a store error, which the methods of [`EntryValues`] cannot return.
     failed: RefCell<Option<DirectoryError>>,
 }
 
 impl<'a, R: Records> FullEntry<'a, R> {
     pub(crate) fn new(records: &'a R, schema: &'a Schema, id: u64, entry: &'a StoredEntry<'a>) -> FullEntry<'a, R> {
-        FullEntry { records, schema, id, entry, failed: RefCell::new(None) }
+        FullEntry { records, schema, id, entry, scans_for_free: false, failed: RefCell::new(None) }
     }
 
     /// Returns the store error, if one occurred. The caller must then discard the filter's result.
@@ -110,6 +113,10 @@ impl<R: Records> EntryValues for FullEntry<'_, R> {
         self.entry.any_value(test, visit)
             || self.any_out_of_line(test, |attribute| {
                 let visit = |value: &[u8]| visit(attribute.id(), value);
+                let own = self.schema.attribute_by_id(attribute.id()).and_then(|own| own.equality);
+                if own != Some(rule) && !self.scans_for_free {
+                    return out_of_line::any_of(self.records, self.id, &attribute, visit);
+                }
                 out_of_line::any_equal(self.records, self.id, &attribute, (rule, key), self.schema, visit)
             })
     }

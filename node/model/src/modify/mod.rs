@@ -19,6 +19,12 @@ const LINEAR_VALUES: usize = 8;
 /// other writes wait.
 const MAX_RESCANNED_VALUES: usize = 4_000_000;
 
+/// The cost of comparing a value, besides that of its bytes.
+const VALUE_COST_BYTES: usize = 64;
+
+/// Normalising text takes about so many times longer if it is not ASCII.
+const UNICODE_COST: usize = 16;
+
 /// The operation of a modification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ModOp {
@@ -80,6 +86,9 @@ pub enum ModifyError {
         "so many modifications of an attribute with so many values take too long: give the values of one in one modification"
     )]
     TooCostly,
+    /// adminLimitExceeded (11).
+    #[error("comparing the stored values takes too long: split the request or the transaction up")]
+    OverBudget,
 }
 
 /// Applies a client's modifications in order. The caller must check the result with
@@ -92,7 +101,7 @@ pub fn apply_modifications(
     modifications: impl Into<Vec<Modification>>,
     schema: &Schema,
 ) -> Result<(), ModifyError> {
-    apply_leniently(entry, modifications.into(), schema, Leniency::default())
+    apply_leniently(entry, modifications.into(), schema, Leniency::default(), &mut { usize::MAX })
 }
 
 /// The checks that a control has turned off.
@@ -104,7 +113,8 @@ pub struct Leniency {
     pub relaxed: bool,
 }
 
-/// Works like [`apply_modifications`], without the checks that `leniency` turns off.
+/// Works like [`apply_modifications`], without the checks that `leniency` turns off. Deducts the
+/// stored values that the steps compare from `budget_bytes`.
 ///
 /// # Errors
 /// See [`apply_modifications`].
@@ -113,6 +123,7 @@ pub fn apply_leniently(
     modifications: Vec<Modification>,
     schema: &Schema,
     leniency: Leniency,
+    budget_bytes: &mut usize,
 ) -> Result<(), ModifyError> {
     let (mut seen, mut rescanned) = (BTreeSet::new(), 0);
     for mut modification in modifications {
@@ -125,6 +136,8 @@ pub fn apply_leniently(
         }
         let id = modification.description.id;
         let attribute = schema.attribute_by_id(id).ok_or(ModifyError::UnknownAttribute(id.0))?;
+        let cost_bytes = Step { modification: &modification, attribute, schema }.cost_bytes(entry);
+        *budget_bytes = budget_bytes.checked_sub(cost_bytes).ok_or(ModifyError::OverBudget)?;
         if leniency.permissive {
             let Some(effective) = Step { modification: &modification, attribute, schema }.effective(entry)? else {
                 continue;
@@ -160,6 +173,18 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
+    /// Estimates the work on the values that `entry` has.
+    fn cost_bytes(&self, entry: &Entry) -> usize {
+        let Modification { op, description, values } = self.modification;
+        if *op == ModOp::Replace || values.is_empty() {
+            return 0;
+        }
+        let is_normalised = self.rule().is_some_and(|rule| rule != MatchingRule::OctetStringMatch);
+        let weight = |value: &[u8]| if is_normalised && !value.is_ascii() { UNICODE_COST } else { 1 };
+        let stored = entry.get(description).into_iter().flat_map(|own| &own.values);
+        stored.map(|value| VALUE_COST_BYTES + value.len() * weight(value)).sum()
+    }
+
     /// Returns the part of the modification that changes `entry`, if there is one.
     fn effective(&self, entry: &Entry) -> Result<Option<Modification>, ModifyError> {
         let Modification { op, description, values } = self.modification;

@@ -118,7 +118,7 @@ pub(crate) fn password_tried(batch: &mut Batch, context: &Context, tried: Passwo
     let event = PasswordEvent::try_from(tried.event)
         .map_err(|_| OpError::new(OpErrorKind::Protocol, "unknown outcome of a password"))?;
     require_entry(batch, tried.id)?;
-    let account = password_policy::account(&batch.txn, &batch.config, tried.id)?;
+    let account = password_policy::account(&batch.txn, &batch.config, &batch.state.repairs, tried.id)?;
     let Some(account) = account else {
         // The account has lost its policy since the command was prepared.
         let admitted = event != PasswordEvent::Wrong;
@@ -135,7 +135,7 @@ pub(crate) fn unlock(batch: &mut Batch, context: &Context, unlock: AccountUnlock
     context.require_admin("unlock accounts")?;
     require_entry(batch, unlock.id)?;
     let mut state = AccountState::of(&stored::load(&batch.txn, unlock.id)?.entry, &batch.config.schema);
-    let account = password_policy::account(&batch.txn, &batch.config, unlock.id)?;
+    let account = password_policy::account(&batch.txn, &batch.config, &batch.state.repairs, unlock.id)?;
     let now_us = context.time_us as i64;
     if let Some(account) = account.filter(|account| account.policy.is_idle(&state, now_us)) {
         // The idle time must start again, and only a login can mark that.

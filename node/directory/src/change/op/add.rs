@@ -2,14 +2,15 @@
 
 use super::add_block::{Plan, require_content};
 use crate::access::{self, Identity, Rights, Subject};
-use crate::change::admission;
+use crate::change::admission::{self, CostlyDelegations};
 use crate::change::allocation::Allocation;
 use crate::change::batch::Batch;
 use crate::change::context::Context;
 use crate::change::new_entry::{self, Origin, Spelled};
-use crate::change::{relax, validate};
+use crate::change::{relax, rewrite, validate};
 use crate::command::{Add, AttributeValues, Command, Done, ExistingMode, Operation, PROTOCOL_LEVEL};
 use crate::error::{OpError, Stop};
+use crate::settings::BOUNDS_LEVEL;
 use crate::state::view::ReadView;
 use crate::tree::description::{attribute_type, parse_description};
 use crate::tree::name::Name;
@@ -49,14 +50,16 @@ pub fn prepare_with(
         let given = request.attributes.iter().cloned();
         let entry = new_entry::build(Origin::Client, view.schema(), &mut Spelled::default(), &name, given)?;
         let subject = Subject { id: None, dn: &|| Ok(name.dn.to_string()), values: &entry };
-        require_content(&*view.asker(identity).on(&subject)?, &entry, view.schema())?;
+        require_content(&*view.asker(identity).on(&subject)?, &entry, view.schema(), |_| true)?;
     }
     admission::check_parent(view, identity, || name.norm.parent().unwrap_or_default())?;
     let dn = name.kept(view.schema());
-    let mut attributes = Vec::with_capacity(request.attributes.len());
+    let (mut attributes, mut costly) = (Vec::with_capacity(request.attributes.len()), CostlyDelegations::default());
     for (description, mut values) in request.attributes {
         let known = parse_description(&description, view.schema())?;
-        relax::refuse_unmodifiable(attribute_type(&known, view.schema())?, leniency.relaxed)?;
+        let attribute = attribute_type(&known, view.schema())?;
+        relax::refuse_unmodifiable(attribute, leniency.relaxed)?;
+        costly.count(identity, attribute, &values)?;
         admission::check_values(view, &known, &values)?;
         validate::keep_names(&description, &mut values, view.schema());
         attributes.push(AttributeValues { description, values });
@@ -80,6 +83,9 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, mut add: Add) -> Resul
         let is_uuid = |name: &str| schema.attribute(name).is_some_and(|own| operational.is_uuid(own.id));
         let given = add.attributes.iter().filter(|own| is_uuid(&own.description));
         batch.require_free_uuids(given.flat_map(|own| &own.values), None)?;
+    }
+    if context.identity != Identity::Admin && batch.state.feature_level >= BOUNDS_LEVEL {
+        rewrite::require_few_tagged(add.attributes.iter().filter(|own| own.description.contains(';')).count())?;
     }
     let allocation = Allocation::for_add(batch, &mut add)?;
     let mut plan = Plan::new(batch, context, ExistingMode::Error, Origin::of(context.leniency));

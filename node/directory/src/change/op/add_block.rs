@@ -12,7 +12,7 @@ use crate::change::unique::{Claims, Judged};
 use crate::command::{Add, AddBlock, Command, Done, ENTRIES_MAX, ExistingMode, Operation, PROTOCOL_LEVEL};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
 use crate::pace::yield_cpu_at;
-use crate::settings::Configuration;
+use crate::settings::{BOUNDS_LEVEL, Configuration};
 use crate::tree::description::attribute_type;
 use crate::tree::dit;
 use crate::tree::name::Name;
@@ -21,7 +21,8 @@ use crate::tree::stored::{self, Encoded, Loaded};
 use crate::tree::tables::{self, DN, PARENT, ParentRecord, ROOT_ID};
 use bindery_model::dn::NormDn;
 use bindery_model::entry::{Attribute, Entry};
-use bindery_model::schema::Schema;
+use bindery_model::schema::{AttributeType, Schema};
+use bindery_model::syntax::Syntax;
 use bindery_store::WriteTxn;
 use std::collections::BTreeMap;
 
@@ -64,10 +65,18 @@ pub(crate) fn apply(batch: &mut Batch, context: &Context, block: AddBlock) -> Re
 }
 
 /// Refuses an entry with a value that the requester may not add, like slapd's `add_content_acl`.
-pub(super) fn require_content(rights: &Table, entry: &Entry, schema: &Schema) -> Result<(), OpError> {
+pub(super) fn require_content(
+    rights: &Table,
+    entry: &Entry,
+    schema: &Schema,
+    is_checked: impl Fn(&AttributeType) -> bool,
+) -> Result<(), OpError> {
     for Attribute { description, values } in &entry.attributes {
         let attribute = attribute_type(description, schema)?;
-        if !attribute.no_user_modification && !rights.allows(Rights::ADD, description, values, schema) {
+        if is_checked(attribute)
+            && !attribute.no_user_modification
+            && !rights.allows(Rights::ADD, description, values, schema)
+        {
             return Err(access::no_access(&format!("add an entry with {}", attribute.name())));
         }
     }
@@ -216,8 +225,19 @@ impl<'a> Plan<'a> {
             return Err(access::no_access("add this entry").into());
         }
         let Configuration { schema, settings, .. } = &*batch.config;
+        let is_restricted = self.context.identity != Identity::Admin && batch.state.feature_level >= BOUNDS_LEVEL;
+        // A subentry gives values to its parent and its siblings, whatever the rights on those.
+        if is_restricted
+            && !rights.entry.has(Rights::MANAGE)
+            && schema.attribute_id(b"subtreeSpecification").is_some_and(|id| entry.has(id))
+        {
+            return Err(access::no_access("add a subentry, which needs the right \"manage\"").into());
+        }
         if settings.in_force().checks_added_content && batch.state.feature_level >= PROTOCOL_LEVEL {
-            require_content(&rights, entry, schema)?;
+            require_content(&rights, entry, schema, |_| true)?;
+        } else if is_restricted {
+            // Whoever may add accounts could otherwise make one that acts as anybody.
+            require_content(&rights, entry, schema, |attribute| attribute.syntax == Syntax::Authz)?;
         }
         // The structural class has been derived, not given.
         let given =

@@ -1,26 +1,27 @@
 //! Modify (RFC 4511 4.6) with increment (RFC 4525).
 
 use crate::access::{self, Identity, Rights, Table};
-use crate::change::admission;
+use crate::change::admission::{self, CostlyDelegations};
 use crate::change::allocation::Allocation;
 use crate::change::batch::{self, Batch};
 use crate::change::context::Context;
 use crate::change::needed;
 use crate::change::password;
-use crate::change::rewrite::Rewrite;
+use crate::change::rewrite::{self, Rewrite};
 use crate::change::unique::{Claims, Judged};
 use crate::change::{relax, validate};
 use crate::command::{
     AttributeValues, Change, ChangeKind, Command, Done, Modify, OPTIONS_LEVEL, Operation, PROTOCOL_LEVEL,
 };
 use crate::error::{OpError, OpErrorKind, Stop};
+use crate::settings::BOUNDS_LEVEL;
 use crate::state::view::ReadView;
 use crate::tree::description::{attribute_type, parse_description};
 use crate::tree::name::Name;
 use bindery_model::entry::AttributeDescription;
 use bindery_model::modify::{Leniency, ModOp, Modification};
 use bindery_model::schema::Schema;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of steps in one modify. Each step costs a lookup and a check.
 pub const CHANGES_MAX: usize = 10_000;
@@ -56,13 +57,17 @@ pub fn prepare_with(
     require_bound(identity)?;
     Name::with(&request.dn, view.schema(), |name| name.map(drop))?;
     check_count(request.changes.len())?;
-    let mut changes = Vec::with_capacity(request.changes.len());
+    let (mut changes, mut costly) = (Vec::with_capacity(request.changes.len()), CostlyDelegations::default());
     for (kind, description, mut values) in request.changes {
         validate::keep_names(&description, &mut values, view.schema());
         let change = Change { kind: kind as i32, attribute: Some(AttributeValues { description, values }) };
         let (op, known) = step(&change, view.schema(), leniency)?;
         if let Some(given) = change.attribute.as_ref().filter(|_| op != ModOp::Delete) {
+            costly.count(identity, attribute_type(&known, view.schema())?, &given.values)?;
             admission::check_values(view, &known, &given.values)?;
+            if op == ModOp::Increment {
+                admission::check_amounts(&given.values)?;
+            }
         }
         changes.push(change);
     }
@@ -113,13 +118,33 @@ fn apply_to(batch: &mut Batch, context: &Context, name: &Name, changes: Vec<Chan
         .relaxed
         .then(|| (Table::clone(&rights), list.iter().map(|step| step.description.clone()).collect::<Vec<_>>()));
     drop(rights);
+    let is_bounded = context.identity != Identity::Admin && batch.state.feature_level >= BOUNDS_LEVEL;
+    if is_bounded {
+        // Steps that only remove an attribute add nothing to look through.
+        let given = list.iter().filter(|step| !step.values.is_empty() && !step.description.options.is_empty());
+        rewrite::require_few_tagged(given.map(|step| &step.description).collect::<BTreeSet<_>>().len())?;
+    }
+    let replaces_password = password::is_replaced(&batch.config.schema, &list);
     let loaded = needed::load(batch, context, (id, name), &list)?;
     let allocation = Allocation::for_modify(batch, &mut list, &loaded.entry)?;
-    let mut rewrite = Rewrite::decide(batch, id, loaded, list, context.leniency)?;
+    let mut budget_bytes = if is_bounded { batch.compare_budget_bytes } else { usize::MAX };
+    let mut rewrite = Rewrite::decide(batch, id, loaded, list, context.leniency, &mut budget_bytes)?;
+    if is_bounded {
+        batch.compare_budget_bytes = budget_bytes;
+        rewrite.require_few_options()?;
+        password::require_few(&batch.config.schema, &rewrite.old.entry, &rewrite.entry)?;
+    }
     if let Some((rights, given)) = relaxed {
         rewrite.relax(batch, &given, &rights)?;
     }
-    password::modified(batch, context, id, (&rewrite.old.entry, &mut rewrite.entry), &rewrite.in_line)?;
+    password::modified(
+        batch,
+        context,
+        id,
+        (&rewrite.old.entry, &mut rewrite.entry),
+        &rewrite.in_line,
+        replaces_password,
+    )?;
     rewrite.validate(batch)?;
     if context.identity != Identity::Admin && batch.state.feature_level >= OPTIONS_LEVEL {
         rewrite.require_bounded()?;

@@ -46,12 +46,14 @@ pub struct ModifyDnRequest {
 pub fn prepare(view: &ReadView, identity: &Identity, request: ModifyDnRequest) -> Result<Command, OpError> {
     access::require_tree_access(identity, &view.asker(identity), Rights::WRITE, "rename entries")?;
     let schema = view.schema();
-    Name::parse(&request.dn, schema)?;
+    let name = Name::parse(&request.dn, schema)?;
     let new_rdn = new_rdn(&request.new_rdn, schema)?.with_primary_names(schema).to_string();
+    let mut parent = name.norm.parent().unwrap_or_default();
     if let Some(superior) = &request.new_superior {
-        let superior = Name::parse(superior, schema)?;
-        admission::check_parent(view, identity, || superior.norm)?;
+        parent = Name::parse(superior, schema)?.norm;
+        admission::check_parent(view, identity, || parent.clone())?;
     }
+    admission::check_new_name(view, identity, &name.norm, (&new_rdn, &parent))?;
     let ModifyDnRequest { dn, delete_old_rdn, new_superior, .. } = request;
     Ok(Command::new(identity, Operation::ModifyDn(ModifyDn { dn, new_rdn, delete_old_rdn, new_superior })))
 }

@@ -33,8 +33,24 @@ use std::sync::Arc;
 /// Fails if access is denied, or if a definition is invalid or incompatible with the old one.
 pub fn prepare_replace(view: &ReadView, identity: &Identity, text: String) -> Result<Command, OpError> {
     identity.require_admin("change the schema")?;
-    replaced(view.schema(), &text)?;
+    keeps_spelling(view, &replaced(view.schema(), &text)?)?;
     Ok(Command::new(identity, Operation::SchemaReplace(SchemaAdd { text })))
+}
+
+/// Refuses another first name for an attribute that a pattern in the access rules may spell out.
+/// Patterns see only that name in a DN, so the rule would silently stop matching.
+fn keeps_spelling(view: &ReadView, next: &Schema) -> Result<(), OpError> {
+    let rules = view.settings().custom_access_rules().unwrap_or_default().to_ascii_lowercase();
+    for before in view.schema().attributes().filter(|_| rules.contains("regex")) {
+        let name = before.name();
+        let is_renamed = next.attribute_by_id(before.id).is_some_and(|after| !after.name().eq_ignore_ascii_case(name));
+        if is_renamed && rules.contains(&name.to_ascii_lowercase()) {
+            return refuse(format!(
+                "patterns in the access rules may rely on the name {name}; keep it as the first name"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Builds the command that drops a definition. Scans the whole directory.

@@ -1,5 +1,6 @@
 //! Tests groups, references, the history, its feed and ID ranges. This file holds their helpers.
 
+mod bounds_level;
 mod chains;
 mod collective;
 mod dynamic_groups;
