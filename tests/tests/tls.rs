@@ -13,7 +13,7 @@ use bindery_proto::raft::meeting_client::MeetingClient;
 use bindery_proto::raft::{HelloRequest, JoinRequest, Member};
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
-use bindery_tests::support::eventually;
+use bindery_tests::support::{HIDE_PASSWORDS, eventually, file};
 use bindery_wire::filter::Assertion;
 use bindery_wire::oid::extended::START_TLS;
 use bindery_wire::request::{CompareRequest, ExtendedRequest, Request};
@@ -444,6 +444,34 @@ fn remote_binds_without_tls_are_refused() {
     assert_eq!(start_tls(&mut client), 0);
     client.handshake(&ca).expect("a handshake");
     client.bind(ADMIN_DN, ADMIN_PASSWORD).expect("answer").ok();
+
+    // SCRAM needs no TLS, but a new password does.
+    node.admin_ok(&["config", "set", "password.scheme", "{SCRAM-SHA-256}"]);
+    let (other, person) = ("dc=other", "objectClass: account\nobjectClass: simpleSecurityObject");
+    node.admin_ok(&["suffix", "add", other]);
+    client.add(other, &[("objectClass", &["domain"])]).expect("answer").ok();
+    let account = [("objectClass", &["account", "simpleSecurityObject"][..]), ("userPassword", &["pencil"])];
+    client.add("uid=ada,dc=other", &account).expect("answer").ok();
+    node.admin_ok(&["access", "set", &file(node, "rules", format!("{HIDE_PASSWORDS}access to * by users write"))]);
+    for change in [
+        "dn: uid=ada,dc=other\nchangetype: modify\nreplace: userPassword\nuserPassword: new\n".to_owned(),
+        format!("dn: uid=bob,dc=other\nchangetype: add\n{person}\nuserPassword: new\n"),
+    ] {
+        let mut command = Command::new("ldapmodify");
+        command.args([
+            "-QN",
+            "-H",
+            &format!("ldap://{from_outside}"),
+            "-Y",
+            "SCRAM-SHA-256",
+            "-U",
+            "ada",
+            "-w",
+            "pencil",
+        ]);
+        let output = command.args(["-f", &file(node, "change", change)]).output().expect("ldapmodify");
+        assert_eq!(output.status.code(), Some(13), "{output:?}");
+    }
 
     let url = format!("ldapi://{}", socket.display().to_string().replace('/', "%2F"));
     let found = ldapsearch(&["-H", &url], &ca);

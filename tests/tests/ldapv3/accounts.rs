@@ -184,3 +184,44 @@ fn limits_apply_to_single_accounts_and_to_groups() {
         }
     }
 }
+
+#[test]
+fn a_renamed_account_changes_its_own_password() {
+    let cluster = loaded(single(), &people(2));
+    let node = &cluster.nodes[0];
+    let rules = "access to attrs=userPassword by users write by * auth\naccess to * by users read";
+    node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
+    let mut client = login(node, "u0");
+    admin(node).modify_dn(&dn("u0"), "uid=married", true, None).unwrap().ok();
+    admin(node).modify_dn(&dn("u1"), "uid=u0", true, None).unwrap().ok();
+    change_password(&mut client, "", "mine").unwrap().ok();
+    assert_eq!([bind(node, "married", "mine"), bind(node, "u0", "secret")], [0, 0]);
+}
+
+#[test]
+fn a_temporary_password_changes_only_itself() {
+    let cluster = loaded(single(), &people(2));
+    let node = &cluster.nodes[0];
+    set_policy(node, "pwdMustChange: TRUE\n");
+    let rules = "access to attrs=userPassword by users write by * auth\naccess to * by users read";
+    node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
+    change_password(&mut admin(node), &dn("u0"), "secret").unwrap().ok();
+    let mut client = login(node, "u0");
+    change_password(&mut client, &dn("u1"), "theirs").unwrap().is(50);
+    replace(&mut client, &dn("u1"), "userPassword", &["theirs"]).unwrap().is(50);
+    client.modify(&dn("u0"), &[]).unwrap().is(50);
+    change_password(&mut client, &dn("u0"), "mine").unwrap().ok();
+    change_password(&mut client, &dn("u1"), "theirs").unwrap().ok();
+}
+
+#[test]
+fn the_passwords_of_a_new_entry_count_together() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    set_rules(node, "access to * by users write");
+    let names = Vec::from_iter((0..17).map(|number| format!("userPassword;x-{number}")));
+    let mut entry: Vec<(&str, &[&str])> = vec![("objectClass", &["account", "simpleSecurityObject"])];
+    entry.extend(names.iter().map(|name| (name.as_str(), &[HASH][..])));
+    login(node, "u0").add(&dn("new"), &entry).unwrap().is(53);
+    login(node, "u0").add(&dn("new"), &entry[..17]).unwrap().ok();
+}

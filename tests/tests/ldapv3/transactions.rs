@@ -10,8 +10,8 @@ use std::time::Duration;
 use bindery_tests::client::{Asked, Client, Outcome, search};
 use bindery_tests::count::scaled;
 use bindery_tests::faulty_file::Rng;
-use bindery_tests::process::{SUFFIX, stop_equal};
-use bindery_tests::support::{dn, eventually, found, load, loaded, login, people, single};
+use bindery_tests::process::{ADMIN_DN, SUFFIX, stop_equal};
+use bindery_tests::support::{HASH, dn, eventually, file, found, load, loaded, login, people, single};
 use bindery_tests::transaction::{transaction, transaction_with};
 use bindery_wire::control::persistent_search::PersistentSearch;
 use bindery_wire::extended::{PasswordModifyRequest, decode_transaction_end_response};
@@ -159,6 +159,39 @@ fn a_proxy_must_still_have_its_right_at_the_commit() {
     }
     replace(&mut root, &user, "authzFrom", &[&proxy]).unwrap().ok();
     change("deleted", &|| admin(node).delete(&user)).is(50);
+}
+
+#[test]
+fn a_proxy_loses_an_account_that_moves_out_of_its_reach() {
+    let cluster = loaded(single(), &people(3));
+    let (node, user) = (&cluster.nodes[0], dn("u1"));
+    set_rules(node, "access to * by users write");
+    set(node, "authz.policy", "to");
+    replace(&mut admin(node), &dn("u0"), "authzTo", &["dn.regex:^uid=u"]).unwrap().ok();
+    let work = |client: &mut Client| {
+        replace(client, &dn("u2"), "sn", &["x"])?.ok();
+        admin(node).modify_dn(&user, "uid=former", true, None).map(drop)
+    };
+    transaction_with(&mut login(node, "u0"), &[as_user(&format!("dn:{user}"))], true, work).unwrap().is(123);
+}
+
+#[test]
+fn an_entry_under_the_administrators_dn_does_not_get_round_its_password() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    node.admin_ok(&["access", "set", "--force", &file(node, "rules", "access to * by users write by * auth")]);
+    let add = |client: &mut Client| client.add(ADMIN_DN, &[("objectClass", &["device", "extensibleObject"])]);
+    let copy = |client: &mut Client| add(client).and(client.modify(ADMIN_DN, &[(Delete, "userPassword", &[HASH])]));
+    let mut user = login(node, "u0");
+    transaction(&mut user, true, |client| copy(client).map(|outcome| drop(outcome.is(50)))).unwrap();
+    assert!(values(&mut user, ADMIN_DN, "userPassword").is_empty());
+    user.delete(ADMIN_DN).unwrap();
+    user.modify_dn(&dn("u0"), "cn=admin", false, Some(SUFFIX)).unwrap().is(50);
+    user.modify_dn(&dn("u0"), "cn=other", false, Some(SUFFIX)).unwrap().ok();
+
+    // A success would have to change the password of the login, not only that of the entry.
+    let rotate = |client: &mut Client| add(client).and(change_password(client, ADMIN_DN, "new"));
+    transaction(&mut admin(node), true, |client| rotate(client).map(|outcome| assert_ne!(outcome.code, 0))).unwrap();
 }
 
 #[test]

@@ -34,14 +34,17 @@ pub async fn add(
     if !request.attributes.iter().any(|(name, _)| password::is_password(&view, name)) {
         return Ok(add::prepare_with(&view, &connection.identity, request, leniency)?);
     }
+    // Refuse long passwords before the policy's rules search them.
+    let has_clear_values = password::has_clear_values(
+        &view,
+        request.attributes.iter().map(|(name, values)| (name.as_str(), values.as_slice())),
+    )?;
     password::judge_added(connection, &view, &request)?;
     let sets_admin_password =
         admin_entry::is_named(&view, &request.dn) && admin_entry::adopts(&view, &connection.identity, &request)?;
-    if password::has_clear_values(
-        &view,
-        request.attributes.iter().map(|(name, values)| (name.as_str(), values.as_slice())),
-    )? {
+    if has_clear_values {
         add::prepare_with(&view, &connection.identity, request.clone(), leniency)?;
+        connection.link.check_password(connection.server.insecure)?;
         for (description, values) in &mut request.attributes {
             password::hash_clear_values(connection, &view, description, values).await?;
         }

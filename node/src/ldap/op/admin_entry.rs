@@ -30,12 +30,17 @@ fn needs_one_password() -> Answer {
     Answer::unwilling("the administrator needs exactly one usable password: replace userPassword with one value")
 }
 
+fn require_admin(identity: &Identity) -> Result<(), Answer> {
+    match identity {
+        Identity::Admin => Ok(()),
+        _ => Err(Answer::insufficient_access("no access to set the administrator's password")),
+    }
+}
+
 /// Returns whether the passwords of the administrator's new entry, not yet hashed, set the
 /// administrator's password. A placeholder such as `{CRYPT}*` does not.
 pub(super) fn adopts(view: &ReadView, identity: &Identity, request: &add::AddRequest) -> Result<bool, Answer> {
-    if *identity != Identity::Admin {
-        return Err(Answer::insufficient_access("no access to set the administrator's password"));
-    }
+    require_admin(identity)?;
     Ok(view.feature_level() >= CONFORMANCE_LEVEL && matches!(&added(view, request)[..], [only] if is_usable(only)))
 }
 
@@ -62,6 +67,9 @@ pub(super) fn prepare_modify(
     mut request: modify::ModifyRequest,
     controls: &RequestControls,
 ) -> Result<Command, Answer> {
+    // An earlier update of a transaction may have given this name to an entry that the client may
+    // read. The present password must not be copied there.
+    require_admin(identity)?;
     let mut passwords = vec![view.settings().admin_password().to_vec()];
     for (kind, _, values) in request.changes.extract_if(.., |(_, name, _)| is_password(view, name)) {
         match kind {

@@ -14,7 +14,7 @@ use bindery_wire::request::ExtendedRequest;
 
 use super::login::{self, Proof};
 use super::request::require_here;
-use super::{password, proxied, transaction, write};
+use super::{admin_entry, password, proxied, transaction, write};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -114,6 +114,9 @@ async fn change_password(
         Earlier::Stored(name) => (name, None),
         Earlier::Added(add) => (add.dn.clone(), Some(add)),
     };
+    // The administrator's password is not that of an entry, whether or not a transaction adds one.
+    let (name, added) =
+        if admin_entry::is_named(&view, &target.to_string()) { (target.to_string(), None) } else { (name, added) };
     let account = view.bind_target(&name)?.filter(|_| added.is_none());
     if added.is_none() {
         password::require_access(connection, &view, &name, account.as_ref())?;
@@ -201,7 +204,8 @@ fn target(connection: &Connection, view: &ReadView, user: Option<&[u8]>) -> Resu
         let dn = user.trim_prefix(b"dn:");
         return Dn::parse(dn).map_err(Answer::invalid_dn);
     }
-    match &connection.identity {
+    // After a rename, the DN of the bind may be somebody else's.
+    match &view.as_named_now(&connection.identity)? {
         Identity::Anonymous => Err(Answer::unwilling("bind first, or name the user whose password it is")),
         Identity::User { dn, .. } | Identity::External { dn, .. } => Dn::parse(dn).map_err(Answer::invalid_dn),
         Identity::Admin => {

@@ -38,11 +38,14 @@ pub async fn modify(
         // Password checks must see earlier writes made through any node.
         let view = &connection.view(controls).await?;
         // Refuse too many passwords before verifying any of them.
-        password::has_clear_values(
+        let has_clear_values = password::has_clear_values(
             view,
             request.changes.iter().map(|(_, name, values)| (name.as_str(), values.as_slice())),
         )?;
         modify::prepare_with(view, &connection.identity, request.clone(), controls.leniency())?;
+        if has_clear_values {
+            connection.link.check_password(connection.server.insecure)?;
+        }
         password::judge_modify(connection, view, &mut request, controls).await?;
         let is_admin = admin_entry::is_named(view, &request.dn);
         if !is_admin && controls.rare().transaction.is_none() {

@@ -2,7 +2,7 @@
 
 use bindery_directory::command::{Add, ChangeKind, PasswordEvent};
 use bindery_directory::op::{account, add, modify};
-use bindery_directory::password_policy::{Account, PasswordPolicy, PasswordRefusal, QualityCheck};
+use bindery_directory::password_policy::{Account, PASSWORDS_MAX, PasswordPolicy, PasswordRefusal, QualityCheck};
 use bindery_directory::{BindTarget, DirectoryError, Identity, OpError, OpErrorKind, ReadView, Screen};
 use bindery_model::dn::{Dn, Rdn};
 use bindery_model::password;
@@ -27,15 +27,12 @@ pub fn is_allowed_after_reset(view: &ReadView, request: &Request<'_>) -> bool {
             request.scope == Scope::BaseObject && str::from_utf8(request.base).is_ok_and(|dn| view.is_server_entry(dn))
         }
         Request::Modify(request) => {
-            let mut changes = request.changes.iter();
-            changes.all(|change| is_password(view, &description_text(change.modification.description)))
+            let mut names = request.changes.iter().map(|change| description_text(change.modification.description));
+            !request.changes.is_empty() && names.all(|name| is_password(view, &name))
         }
         _ => false,
     }
 }
-
-/// The maximum number of values in a password attribute. Every login verifies all of them.
-const VALUES_MAX: usize = 16;
 
 /// Refuses values that are so costly or numerous that verifying them would delay other logins.
 /// `count` is the resulting number of values. The administrator is exempt.
@@ -46,8 +43,8 @@ fn check_stored(connection: &Connection, new: &[Vec<u8>], count: usize) -> Resul
     if new.iter().any(|value| password::is_costly(value)) {
         return Err(Answer::unwilling("this hash takes too long to verify: send the password itself"));
     }
-    if !new.is_empty() && count > VALUES_MAX {
-        return Err(Answer::unwilling(format!("an entry has at most {VALUES_MAX} passwords")));
+    if !new.is_empty() && count > PASSWORDS_MAX {
+        return Err(Answer::unwilling(format!("an entry has at most {PASSWORDS_MAX} passwords")));
     }
     Ok(())
 }
@@ -72,9 +69,9 @@ pub(super) fn judge_added(connection: &Connection, view: &ReadView, request: &ad
     if connection.identity == Identity::Admin {
         return Ok(());
     }
-    for (_, values) in request.attributes.iter().filter(|(name, _)| is_password(view, name)) {
-        check_stored(connection, values, values.len())?;
-    }
+    let passwords = request.attributes.iter().filter(|(name, _)| is_password(view, name));
+    let new: Vec<Vec<u8>> = passwords.flat_map(|(_, values)| values).cloned().collect();
+    check_stored(connection, &new, new.len())?;
     // A faulty entry is reported later, after the check of access.
     if account::manages_new_password(view, &connection.identity, request).unwrap_or(false) {
         return Ok(());
@@ -84,8 +81,6 @@ pub(super) fn judge_added(connection: &Connection, view: &ReadView, request: &ad
         given.find(|(name, _)| view.schema().attribute(name).is_some_and(|own| own.name() == "pwdPolicySubentry"));
     let own = own.and_then(|(_, values)| values.first());
     let policy = view.password_policy(own.map(Vec::as_slice))?;
-    let passwords = request.attributes.iter().filter(|(name, _)| is_password(view, name));
-    let new: Vec<Vec<u8>> = passwords.flat_map(|(_, values)| values).cloned().collect();
     new.iter().try_for_each(|value| check_quality(view, policy.as_ref(), value))?;
     check_content(view, view.password_policy_id(own.map(Vec::as_slice))?, &request.dn, &new, |wanted| {
         let id = |name: &str| view.schema().attribute_id(name.as_bytes());
@@ -193,6 +188,9 @@ pub(super) fn require_access(
     name: &str,
     target: Option<&BindTarget>,
 ) -> Result<(), Answer> {
+    if connection.must_change && !target.is_some_and(|target| is_owner(connection, target)) {
+        return Err(Answer::change_password_first());
+    }
     let asker = &connection.identity;
     let allowed = match (asker, target.map(|target| &target.identity)) {
         (Identity::Anonymous, _) => return Err(Answer::insufficient_access("bind first: no access to passwords")),
@@ -236,7 +234,8 @@ async fn judge_steps(
             ChangeKind::Add | ChangeKind::Increment => count + values.len(),
         };
         if *kind != ChangeKind::Delete {
-            check_stored(connection, values, count)?;
+            // `count` ignores options, so only apply knows the true number.
+            check_stored(connection, values, count.max(new.len() + values.len()))?;
             new.extend(values.iter().cloned());
             continue;
         }
@@ -280,7 +279,7 @@ pub(super) async fn drop_repeated(
     }
     let added: Vec<&[u8]> = steps().flat_map(|(.., values)| values).filter_map(|own| password::clear_of(own)).collect();
     let mut repeated = Vec::new();
-    for stored in view.password_hashes_at(&request.dn)?.into_iter().rev().take(VALUES_MAX) {
+    for stored in view.password_hashes_at(&request.dn)?.into_iter().rev().take(PASSWORDS_MAX) {
         for clear in &added {
             if connection.passwords().verify(std::slice::from_ref(&stored), clear).await? {
                 repeated.push(stored);

@@ -49,7 +49,7 @@ pub(super) async fn confirm(
 pub(super) fn require_right(connection: &Connection, view: &ReadView, other: &Identity) -> Result<(), Answer> {
     // The rules cannot be tested on an account that has been deleted.
     view.require_active(other, || connection.server.accounts.now_us())?;
-    if view.may_act_as(connection.bound_as(), other)? { Ok(()) } else { Err(denied()) }
+    if view.may_act_as(connection.bound_as(), &view.as_named_now(other)?)? { Ok(()) } else { Err(denied()) }
 }
 
 /// Tells nothing about the other identity, not even whether it exists.

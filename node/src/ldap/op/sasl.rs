@@ -158,7 +158,7 @@ async fn act_as(connection: &mut Connection, authz_id: &str, controls: &RequestC
     connection.require_active(&view).map_err(|_| denied())
 }
 
-/// Answers the first message of SCRAM. It must not reveal whether the account exists.
+/// Answers the first message of SCRAM. A missing account gets a challenge too.
 async fn challenge(
     connection: &mut Connection,
     view: ReadView,
