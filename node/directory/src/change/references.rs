@@ -296,7 +296,7 @@ impl Batch {
         loaded: Loaded,
         steps: Vec<Modification>,
     ) -> Result<(), Stop> {
-        let rewrite = Rewrite::decide(self, id, loaded, steps, Leniency::default(), &mut { usize::MAX })?;
+        let rewrite = Rewrite::decide(self, id, loaded, steps, Leniency::default(), None)?;
         rewrite.validate(self)?;
         rewrite.write(self, context, Some(repair.index))
     }

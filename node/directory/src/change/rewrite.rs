@@ -63,7 +63,7 @@ impl Rewrite {
         mut old: Loaded,
         mut steps: Vec<Modification>,
         leniency: Leniency,
-        budget_bytes: &mut usize,
+        budget_bytes: Option<&mut usize>,
     ) -> Result<Rewrite, Stop> {
         let large = modify_large::decide(batch, id, &mut old, &steps, leniency)?;
         steps.retain(|step| old.large.iter().all(|(own, _)| *own != step.description));

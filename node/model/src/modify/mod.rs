@@ -101,7 +101,7 @@ pub fn apply_modifications(
     modifications: impl Into<Vec<Modification>>,
     schema: &Schema,
 ) -> Result<(), ModifyError> {
-    apply_leniently(entry, modifications.into(), schema, Leniency::default(), &mut { usize::MAX })
+    apply_leniently(entry, modifications.into(), schema, Leniency::default(), None)
 }
 
 /// The checks that a control has turned off.
@@ -114,7 +114,7 @@ pub struct Leniency {
 }
 
 /// Works like [`apply_modifications`], without the checks that `leniency` turns off. Deducts the
-/// stored values that the steps compare from `budget_bytes`.
+/// stored values that the steps compare from `budget_bytes`, if there is a budget.
 ///
 /// # Errors
 /// See [`apply_modifications`].
@@ -123,7 +123,7 @@ pub fn apply_leniently(
     modifications: Vec<Modification>,
     schema: &Schema,
     leniency: Leniency,
-    budget_bytes: &mut usize,
+    mut budget_bytes: Option<&mut usize>,
 ) -> Result<(), ModifyError> {
     let (mut seen, mut rescanned) = (BTreeSet::new(), 0);
     for mut modification in modifications {
@@ -136,8 +136,10 @@ pub fn apply_leniently(
         }
         let id = modification.description.id;
         let attribute = schema.attribute_by_id(id).ok_or(ModifyError::UnknownAttribute(id.0))?;
-        let cost_bytes = Step { modification: &modification, attribute, schema }.cost_bytes(entry);
-        *budget_bytes = budget_bytes.checked_sub(cost_bytes).ok_or(ModifyError::OverBudget)?;
+        if let Some(left) = budget_bytes.as_deref_mut() {
+            let cost_bytes = Step { modification: &modification, attribute, schema }.cost_bytes(entry);
+            *left = left.checked_sub(cost_bytes).ok_or(ModifyError::OverBudget)?;
+        }
         if leniency.permissive {
             let Some(effective) = Step { modification: &modification, attribute, schema }.effective(entry)? else {
                 continue;

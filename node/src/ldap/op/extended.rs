@@ -109,14 +109,14 @@ async fn change_password(
     connection.catch_up().await?;
     let view = connection.view(controls).await?;
     let target = target(connection, &view, request.user)?;
-    require_here(connection, target.to_string().as_bytes(), controls)?;
-    let (name, added) = match password::earlier(connection, &view, &target.to_string(), controls) {
+    let dn = target.to_string();
+    require_here(connection, dn.as_bytes(), controls)?;
+    let (name, added) = match password::earlier(connection, &view, &dn, controls) {
+        // The administrator's password is not that of an entry, even if a transaction adds one.
+        _ if admin_entry::is_named(&view, &dn) => (dn, None),
         Earlier::Stored(name) => (name, None),
         Earlier::Added(add) => (add.dn.clone(), Some(add)),
     };
-    // The administrator's password is not that of an entry, whether or not a transaction adds one.
-    let (name, added) =
-        if admin_entry::is_named(&view, &target.to_string()) { (target.to_string(), None) } else { (name, added) };
     let account = view.bind_target(&name)?.filter(|_| added.is_none());
     if added.is_none() {
         password::require_access(connection, &view, &name, account.as_ref())?;

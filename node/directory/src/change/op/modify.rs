@@ -127,10 +127,10 @@ fn apply_to(batch: &mut Batch, context: &Context, name: &Name, changes: Vec<Chan
     let replaces_password = password::is_replaced(&batch.config.schema, &list);
     let loaded = needed::load(batch, context, (id, name), &list)?;
     let allocation = Allocation::for_modify(batch, &mut list, &loaded.entry)?;
-    let mut budget_bytes = if is_bounded { batch.compare_budget_bytes } else { usize::MAX };
-    let mut rewrite = Rewrite::decide(batch, id, loaded, list, context.leniency, &mut budget_bytes)?;
-    if is_bounded {
-        batch.compare_budget_bytes = budget_bytes;
+    let mut budget_bytes = is_bounded.then_some(batch.compare_budget_bytes);
+    let mut rewrite = Rewrite::decide(batch, id, loaded, list, context.leniency, budget_bytes.as_mut())?;
+    if let Some(left) = budget_bytes {
+        batch.compare_budget_bytes = left;
         rewrite.require_few_options()?;
         password::require_few(&batch.config.schema, &rewrite.old.entry, &rewrite.entry)?;
     }
