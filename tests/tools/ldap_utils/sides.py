@@ -163,7 +163,10 @@ class Side:
 
 class SlapdSide(Side):
     OVERLAYS = ("sssvlv\nsssvlv-max 16", "deref", "ppolicy", "memberof\nmemberof-refint true")
-    RETRIES = 3
+    # slapd 2.5 crashes now and then. On a busy machine, it also fails about one Cancel in ten,
+    # because the search is still starting. Neither says anything about Bindery.
+    MISHAP = re.compile(r"Can't contact LDAP server|cancel got (119|120|121):")
+    RETRIES = 8
 
     def __init__(self, slapd: Slapd) -> None:
         super().__init__([slapd])
@@ -196,11 +199,10 @@ class SlapdSide(Side):
         self.slapd.restart()
 
     def run(self, case: Case, turn: int) -> Answer:
-        # slapd 2.5 crashes now and then. That says nothing about Bindery, so try again.
         for _ in range(self.RETRIES):
             with suppress(Broken):
                 answer = super().run(case, turn)
-                if not any("Can't contact LDAP server" in line for line in answer.lines):
+                if not any(map(self.MISHAP.search, answer.lines)):
                     return answer
             self.slapd.restart()
             self.restore(self.state())
