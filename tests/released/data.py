@@ -83,4 +83,5 @@ def writes(writer: Node, reader: Node) -> None:
     entry = f"dn: {dn}\nobjectClass: inetOrgPerson\nobjectClass: badgeHolder\ncn: N\nsn: N\nbadgeNumber: 987654\n"
     writer.ldap("ldapadd", feed=entry + "mail: u017@example.com\n", status=19)
     writer.ldap("ldapadd", feed=entry)
-    equal("a new entry", values(reader.search(SUFFIX, "(badgeNumber>=987654)", "1.1"), "dn"), [dn])
+    found = reader.search(SUFFIX, "-E", "!dontUseCopy", "(badgeNumber>=987654)", "1.1")
+    equal("a new entry", values(found, "dn"), [dn])

@@ -72,6 +72,8 @@ class Node:
             "http.listen": f"127.0.0.1:{HTTP_PORT + self.number}",
             "cluster.peers": sorted({f"{peer.name}={peer.endpoint}" for peer in [self, *self.peers]}),
             "raft.log": self.log,
+            # A busy machine must not cause an election.
+            "raft.election_ms": [1000, 2000],
             "bootstrap.suffix": SUFFIX,
             "bootstrap.admin_password": "secret",
         }

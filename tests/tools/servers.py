@@ -196,6 +196,8 @@ class Node(Server):
             "grpc.listen": self.grpc,
             "http.listen": self.http,
             "cluster.peers": [f"{peer.name}={peer.grpc}" for peer in peers],
+            # A busy machine must not cause an election.
+            "raft.election_ms": [1000, 2000],
             "bootstrap.suffix": self.site.suffix,
             "bootstrap.admin_dn": self.site.admin,
             "bootstrap.admin_password": self.site.password,

@@ -138,6 +138,7 @@ fn a_snapshot_that_does_not_fit_on_the_disk_is_refused_for_a_while() {
     eventually(node, |node| node.output().contains(NO_SPACE) && node.output().contains("no space for the last"));
     disk.free();
     eventually(node, |node| node.output().contains("snapshot received"));
+    cluster.equal_dumps();
     stop_equal(&mut cluster.nodes);
 }
 

@@ -223,6 +223,8 @@ class BinderySide(Side):
                 "password.throttle": "off",
                 "names.escape": "hex",
                 "sasl.unmapped": "users",
+                # By default, a follower that a busy machine holds up serves its old state.
+                "reads.level": "strict",
             }
         )
         # Most commands bind as the administrator, and Argon2 would take most of the time.
