@@ -24,10 +24,11 @@ use crate::change::op::upkeep;
 use crate::change::op::verify;
 use crate::command::{Body, CHAINS_LEVEL, Command, Digest, Done, LoadCommit, LogEntry, Once, Operation, Reply, Stamp};
 use crate::error::{DirectoryError, OpError, OpErrorKind, Stop};
+use crate::settings::BOUNDS_LEVEL;
 use crate::state::digest;
 use crate::tree::out_of_line::WORKING_COPIES;
 use crate::tree::position::LogPosition;
-use crate::tree::stamp::TIME_MAX_US;
+use crate::tree::stamp::{TIME_MAX_US, ends_csn_count};
 use crate::tree::tables::{self, META};
 use bytes::Bytes;
 
@@ -108,6 +109,10 @@ impl Batch {
                 history.trim(&mut self.txn, self.config.settings.in_force(), self.state.time_us)?;
             }
             self.state.applied = Some(entry.position);
+            // Later CSNs must sort after earlier ones, even if their commands have the same stamp.
+            if ends_csn_count(entry.position.index) && self.state.feature_level >= BOUNDS_LEVEL {
+                self.state.time_us += 1;
+            }
             if std::mem::take(&mut self.digest_wanted) || entry.position.index.is_multiple_of(digest::INTERVAL) {
                 self.deltas.write(&mut self.txn)?;
                 self.state.save(&mut self.txn)?;

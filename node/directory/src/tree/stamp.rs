@@ -97,6 +97,11 @@ pub fn entry_csn(time_us: u64, index: u64, ordinal: usize) -> String {
     text(out)
 }
 
+/// Returns whether the count in a CSN starts again after this log index.
+pub(crate) fn ends_csn_count(index: u64) -> bool {
+    index & 0xff_ffff == 0xff_ffff
+}
+
 /// Derives the version 4 UUID (RFC 9562 5.4) of the entry at position `ordinal` in a command.
 pub fn entry_uuid(random: &[u8; 16], ordinal: usize) -> String {
     let mut seed = [0; 24];

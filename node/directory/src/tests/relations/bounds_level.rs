@@ -261,3 +261,19 @@ fn long_lists_of_classes_and_old_passwords_do_not_take_quadratic_time() {
     // Together they take about a second, and took minutes.
     assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
 }
+
+#[test]
+fn csns_keep_their_order_when_their_count_starts_again() {
+    for (mut node, is_ordered) in both() {
+        let time_us = node.time_us;
+        let csns = [0xff_fffe, 0xff_ffff, 0x100_0000, 0x100_0001].map(|index: u64| {
+            let command = steps(&node, &ADMIN, [(Replace, "description".into(), &*index.to_string())]);
+            node.time_us = time_us;
+            let mut entry = node.entry(command.to_payload().unwrap());
+            entry.position.index = index;
+            node.directory.apply(&[entry]).unwrap();
+            node.values(ANN, "entryCSN")
+        });
+        assert_eq!(csns.is_sorted_by(|earlier, later| earlier < later), is_ordered, "{csns:?}");
+    }
+}
