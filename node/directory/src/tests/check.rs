@@ -21,7 +21,10 @@ fn sample() -> Node {
 
 /// Corrupts the sample directory with `harm`, and returns the problems that the check finds.
 fn after(harm: impl FnOnce(&Node, &mut WriteTxn)) -> Vec<String> {
-    let node = sample();
+    after_in(sample(), harm)
+}
+
+fn after_in(node: Node, harm: impl FnOnce(&Node, &mut WriteTxn)) -> Vec<String> {
     let (store, view) = node.directory.store_and_view().unwrap();
     let mut txn = store.begin();
     harm(&node, &mut txn);
@@ -59,6 +62,20 @@ fn a_consistent_directory_has_no_problems() {
     let directory = open(folder.path());
     directory.apply(&node.log).unwrap();
     assert_eq!(directory.check(&mut |_, _| ()).unwrap().digest, report.digest);
+}
+
+#[test]
+fn a_wrong_posting_is_found_quickly_beside_a_large_group() {
+    let mut node = Node::new();
+    let members: Vec<String> = (0..10_000).map(|at| format!("cn=p{at},dc=example,dc=com")).collect();
+    node.add("cn=all,dc=example,dc=com", &[("objectClass", &["groupOfNames"]), ("member", &strs(&members))]).unwrap();
+    let began = std::time::Instant::now();
+    let problems = after_in(node, |node, txn| {
+        posting::add(txn, tree_of(node, "member"), &key("member", &members[7]), &[1]).unwrap();
+    });
+    assert!(matches!(&problems[..], [only] if only.ends_with("wrongly lists entry 1")), "{problems:?}");
+    // Reading the group once per member would take many minutes.
+    assert!(began.elapsed().as_secs() < 60);
 }
 
 #[test]

@@ -29,6 +29,9 @@ use std::collections::BTreeMap;
 const PROBLEMS_MAX: usize = 100;
 /// Number of entries between progress reports.
 const PROGRESS_EVERY: u64 = 4_096;
+/// Number of stored pairs that are compared together, in about 15 MB. An entry is read once for
+/// all its pairs among them, or a large group would be read once for each of its members.
+const COMPARED_PAIRS: usize = 1 << 17;
 
 /// The result of a consistency check.
 #[derive(Debug, Default)]
@@ -297,16 +300,20 @@ impl Check<'_> {
         let mut found = cursor.seek_first()?;
         while found {
             let mut pairs = Vec::new();
-            posting::visit_record(index.tree, cursor.key(), cursor.value(), |key, id| pairs.push((key.to_vec(), id)))?;
-            for (key, id) in pairs {
-                let has =
-                    |entry: Entry| keys::entry_keys(index, index.ready, &entry, &view.config.schema).contains(&key);
-                if !entry_of(id)?.is_some_and(has) {
+            while found && pairs.len() < COMPARED_PAIRS {
+                let (key, value) = (cursor.key(), cursor.value());
+                posting::visit_record(index.tree, key, value, |key, id| pairs.push((id, key.to_vec())))?;
+                found = cursor.next()?;
+            }
+            pairs.sort_unstable();
+            for listed in pairs.chunk_by(|one, other| one.0 == other.0) {
+                let keys_of = |entry| keys::entry_keys(index, index.ready, &entry, &view.config.schema);
+                let own = entry_of(listed[0].0)?.map(keys_of).unwrap_or_default();
+                for (id, key) in listed.iter().filter(|(_, key)| !own.contains(key)) {
                     let key = key.escape_ascii();
                     self.report.problem(format!("index {attribute}: key {key} wrongly lists entry {id}"));
                 }
             }
-            found = cursor.next()?;
         }
         if self.report.problems.len() as u64 + self.report.problems_more == before {
             self.report.problem(format!("index {attribute}: a key lists the same entry twice"));
