@@ -6,7 +6,8 @@
 //!
 //! An attempt that counts waits for an election. If there is still no quorum, logins continue.
 //! Each node then tracks attempts in memory, and discards that state when the quorum returns.
-//! During the outage, an attacker gets the full number of attempts on each node.
+//! During the outage, an attacker gets the full number of attempts on each node. The same holds
+//! while a clock jump blocks writes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -54,8 +55,8 @@ struct LocalState {
     /// The stored state that it began with. A later lock, unlock or reset takes precedence.
     stored: AccountState,
     at: Instant,
-    /// The start of the quorum outage, if any, during which the state was recorded.
-    cut_off: Option<Instant>,
+    /// The start of the outage, if any, during which the state was recorded.
+    outage: Option<Instant>,
 }
 
 /// Counts a failed attempt as in flight until dropped.
@@ -132,9 +133,14 @@ impl Accounts {
         own_us.saturating_add(self.reads.clock_behind_us())
     }
 
+    /// Returns since when a clock jump or the lack of a quorum has blocked writes.
+    fn outage(&self) -> Option<Instant> {
+        self.writes.clock_refused_at().or_else(|| self.reads.quorum_lost_at())
+    }
+
     /// Returns the account's effective state on this node.
     fn state(&self, id: u64, stored: &AccountState) -> AccountState {
-        effective_state(&self.local.lock(), self.reads.quorum_lost_at(), id, stored)
+        effective_state(&self.local.lock(), self.outage(), id, stored)
     }
 
     /// Returns whether the account with this entry id is locked, so that even the correct password
@@ -201,14 +207,14 @@ impl Accounts {
 
     /// Judges an attempt without the log. The lock serialises concurrent attempts.
     fn judge_locally(&self, id: u64, account: &Account, event: PasswordEvent) -> BindVerdict {
-        let cut_off = self.reads.quorum_lost_at();
+        let outage = self.outage();
         let mut local = self.local.lock();
-        let mut state = effective_state(&local, cut_off, id, &account.state);
+        let mut state = effective_state(&local, outage, id, &account.state);
         let verdict = account.policy.judge(&mut state, event, self.now_us());
         if local.len() >= LOCAL_STATES_MAX {
             local.clear();
         }
-        local.insert(id, LocalState { state, stored: account.state.clone(), at: Instant::now(), cut_off });
+        local.insert(id, LocalState { state, stored: account.state.clone(), at: Instant::now(), outage });
         verdict
     }
 }
@@ -216,12 +222,12 @@ impl Accounts {
 /// Returns the local state of account `id` if it is still valid, and otherwise `stored`.
 fn effective_state(
     local: &HashMap<u64, LocalState>,
-    cut_off: Option<Instant>,
+    outage: Option<Instant>,
     id: u64,
     stored: &AccountState,
 ) -> AccountState {
-    let is_valid = |local: &&LocalState| match local.cut_off {
-        Some(_) => local.cut_off == cut_off,
+    let is_valid = |local: &&LocalState| match local.outage {
+        Some(_) => local.outage == outage,
         None => local.at.elapsed() < LOCAL_STATE_TTL,
     };
     local.get(&id).filter(is_valid).filter(|local| local.stored == *stored).map_or(stored, |local| &local.state).clone()
@@ -231,7 +237,7 @@ fn effective_state(
 fn local_state_yields_to_a_change_of_the_stored_state() {
     let stored = AccountState::default();
     let state = AccountState { last_success_us: Some(1), ..stored.clone() };
-    let own = LocalState { state: state.clone(), stored: stored.clone(), at: Instant::now(), cut_off: None };
+    let own = LocalState { state: state.clone(), stored: stored.clone(), at: Instant::now(), outage: None };
     let local = HashMap::from([(7, own)]);
     assert_eq!(effective_state(&local, None, 7, &stored), state);
     let disabled = AccountState { disabled: true, ..stored };

@@ -32,6 +32,13 @@ fn is_plausible(status: &ClockStatus, ahead_us: u64) -> bool {
     status.agreeing * 2 > status.voters && ahead_us <= OUTAGE_MAX_US
 }
 
+/// Returns whether the leader advances the directory's time by `ahead_us`. A step that any write
+/// could make needs no majority of the clocks.
+fn advances(status: &ClockStatus, ahead_us: u64) -> bool {
+    ahead_us > CLOCK_JUMP_MAX_US / 2
+        && (is_plausible(status, ahead_us) || !status.is_off() && ahead_us <= CLOCK_JUMP_MAX_US)
+}
+
 /// Returns how far the cluster's clocks are ahead of the last write, if that jump blocks writes
 /// until an operator accepts it.
 pub fn blocking_clock_jump(cluster: &Cluster, directory: &Directory, clock: &dyn Clock) -> Option<Duration> {
@@ -68,9 +75,8 @@ pub async fn run(
         let mut pause = POLL_INTERVAL;
         writes.set_clock_refused(blocking_clock_jump(&cluster, &directory, &*clock).is_some());
         if time_us != 0
-            && ahead_us > CLOCK_JUMP_MAX_US / 2
+            && cluster.clock().is_some_and(|status| advances(&status, ahead_us))
             && cluster.status().role == Role::Leader
-            && cluster.clock().is_some_and(|status| is_plausible(&status, ahead_us))
             && let Err(error) = writes.write(clock_accept::prepare(now_us)).await
         {
             tracing::warn!("cannot advance the directory's time: {error}");
@@ -87,9 +93,20 @@ pub async fn run(
 mod tests {
     use super::*;
 
+    fn status(agreeing: usize, voters: usize) -> ClockStatus {
+        ClockStatus { median_ahead_us: 0, others_ahead_us: 0, agreeing, voters }
+    }
+
+    #[test]
+    fn a_quiet_hour_does_not_stop_writes_while_the_clocks_are_split_evenly() {
+        let after_minutes = |status| [10, 40, 70].map(|minutes| advances(&status, minutes * 60_000_000));
+        assert_eq!(after_minutes(status(2, 3)), [false, true, true]);
+        assert_eq!(after_minutes(status(1, 2)), [false, true, false]);
+        assert_eq!(after_minutes(ClockStatus { median_ahead_us: -2_400_000_000, ..status(1, 3) }), [false; 3]);
+    }
+
     #[test]
     fn a_jump_needs_an_operator_if_it_is_long_or_no_majority_agrees() {
-        let status = |agreeing, voters| ClockStatus { median_ahead_us: 0, agreeing, voters };
         let (day_us, year_us) = (86_400 * 1_000_000, 365 * 86_400 * 1_000_000);
         for (agreeing, voters, expected) in [(2, 3, true), (2, 2, true), (1, 2, false), (1, 1, true)] {
             assert_eq!(is_plausible(&status(agreeing, voters), day_us), expected);

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bindery_directory::command::{Command, Done, Once, Reply};
 use bindery_directory::op::session_open;
@@ -61,8 +60,8 @@ struct Shared {
     /// Held while opening the session.
     opening: tokio::sync::Mutex<()>,
     session: Mutex<Session>,
-    /// The clock has jumped, and an operator must accept the new time.
-    clock_refused: AtomicBool,
+    /// Set while the clock has jumped, and an operator must accept the new time.
+    clock_jump: Mutex<Option<Instant>>,
 }
 
 /// Allocates sequence numbers. It never reuses one, even after the session closes, because the
@@ -159,8 +158,7 @@ impl Writes {
         let mut nonce = [0; 16];
         randomness.fill(&mut nonce);
         let (member, opening, session) = (member.to_owned(), tokio::sync::Mutex::new(()), Mutex::default());
-        let shared =
-            Arc::new(Shared { cluster, member, nonce, opening, session, clock_refused: AtomicBool::new(false) });
+        let shared = Arc::new(Shared { cluster, member, nonce, opening, session, clock_jump: Mutex::default() });
         Writes { shared, is_impatient: false }
     }
 
@@ -188,7 +186,13 @@ impl Writes {
     /// Sets whether writes that are refused because of a clock jump fail immediately. Retrying is
     /// pointless while the jump needs an operator.
     pub fn set_clock_refused(&self, refused: bool) {
-        self.shared.clock_refused.store(refused, Ordering::Relaxed);
+        let mut since = self.shared.clock_jump.lock();
+        *since = refused.then(|| since.unwrap_or_else(Instant::now));
+    }
+
+    /// Returns since when a clock jump has blocked writes, if it does.
+    pub fn clock_refused_at(&self) -> Option<Instant> {
+        *self.shared.clock_jump.lock()
     }
 
     /// Refuses a command that needs disk space while most nodes are low on it.
@@ -232,7 +236,7 @@ impl Writes {
             };
             match kind {
                 OpErrorKind::SessionGone => self.shared.session.lock().close(ticket.once.session),
-                OpErrorKind::ClockAhead if self.shared.clock_refused.load(Ordering::Relaxed) => {
+                OpErrorKind::ClockAhead if self.clock_refused_at().is_some() => {
                     return Err(ProposeError::NotApplied { why });
                 }
                 // Each attempt is a log entry, and the background work takes many of them.

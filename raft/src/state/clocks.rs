@@ -21,6 +21,8 @@ pub struct ClockStatus {
     /// How far the median is ahead of this node's clock, in microseconds. Negative if it is
     /// behind.
     pub median_ahead_us: i64,
+    /// Likewise, but in an even split this is the offset of the other side. Reports show this one.
+    pub others_ahead_us: i64,
     /// The number of voters, including this node, whose clocks agree with this node's.
     pub agreeing: usize,
     /// The total number of voters.
@@ -49,10 +51,11 @@ impl ClockStatus {
         sorted.sort_unstable();
         // Of two middle values, take the nearer one. An even split does not show which side is
         // right, so both sides keep working.
-        let middle = [sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2]];
-        let median_ahead_us = if middle[0].abs() <= middle[1].abs() { middle[0] } else { middle[1] };
+        let mut middle = [sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2]];
+        middle.sort_by_key(|ahead| ahead.abs());
+        let [median_ahead_us, others_ahead_us] = middle;
         let agreeing = sorted.iter().filter(|ahead| ahead.abs() <= MAX_SKEW_US).count();
-        Some(ClockStatus { median_ahead_us, agreeing, voters })
+        Some(ClockStatus { median_ahead_us, others_ahead_us, agreeing, voters })
     }
 }
 
@@ -169,6 +172,13 @@ mod tests {
         assert_eq!(evaluate(&[0, YEAR], 2), (false, 1));
         assert_eq!(evaluate(&[0, 0, YEAR, YEAR], 4), (false, 2));
         assert_eq!(evaluate(&[0, 0, YEAR, YEAR, YEAR], 5), (true, 2));
+    }
+
+    #[test]
+    fn an_even_split_is_reported_although_neither_side_is_off() {
+        let reported = |known: &[i64]| ClockStatus::evaluate(known, known.len()).unwrap().others_ahead_us;
+        assert_eq!([reported(&[0, -YEAR]), reported(&[0, 0, YEAR, YEAR])], [-YEAR, YEAR]);
+        assert_eq!([reported(&[0, 0, YEAR]), reported(&[0, 0, 0, YEAR])], [0, 0]);
     }
 
     #[test]

@@ -93,6 +93,27 @@ fn u85_after_forty_idle_days_no_node_is_ready_for_writes_and_logins_are_quick() 
 }
 
 #[test]
+fn a_lockout_lasts_as_long_as_the_clock_jump_that_keeps_it_out_of_the_log() {
+    let policy = format!(
+        "dn: cn=policy,{SUFFIX}\nobjectClass: device\nobjectClass: pwdPolicy\npwdAttribute: userPassword\n\
+         pwdLockout: TRUE\npwdMaxFailure: 1\n"
+    );
+    let mut cluster = loaded(single(), &(people(1) + &policy));
+    cluster.nodes[0].admin_ok(&["config", "set", "password.policy", &format!("cn=policy,{SUFFIX}")]);
+    cluster.nodes[0].stop();
+    start_with_shim(&mut cluster.nodes[0], 40 * 86_400);
+    let node = &cluster.nodes[0];
+    eventually(node, |node| answers(node, "/ready?write", 503, "bindery clock accept"));
+    let bind = |password| Client::connect(node.ldap).unwrap().bind(&dn("u0"), password).unwrap().code;
+    assert_eq!([bind("secret"), bind("wrong")], [0, 49]);
+    // Any other write that fails leaves a lock for only 30 s.
+    std::thread::sleep(Duration::from_secs(31));
+    assert_eq!(bind("secret"), 49);
+    node.admin_ok(&["clock", "accept"]);
+    eventually(node, |_| bind("secret") == 0);
+}
+
+#[test]
 fn the_time_that_a_wrong_clock_has_left_behind_is_reported() {
     let mut cluster = ProcessCluster::prepare(single());
     let warnings = |node: &Node| {

@@ -101,7 +101,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     }
     let is_listed = |name: &str| name != cluster.name && parts.config.peers.iter().any(|peer| peer.name == name);
     status.lists_no_member = cluster.members.len() > 1 && !cluster.members.iter().any(|member| is_listed(&member.name));
-    status.clock_ahead_us = parts.cluster.clock().map(|clock| -clock.median_ahead_us);
+    status.clock_ahead_us = parts.cluster.clock().map(|clock| -clock.others_ahead_us);
     status.unconfirmed_reads = parts.reads.fallbacks();
     status.store_bytes = Some(parts.directory.store_stats().file_bytes);
     status.resident_bytes = process::resident_bytes();
