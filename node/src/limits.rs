@@ -184,6 +184,8 @@ const _: () = assert!(PREFER_BARRIER.as_millis() < STRICT_BARRIER.as_millis());
 
 /// Open sync and persistent searches on one connection. Each reads every change.
 pub const FOLLOWERS_PER_CONNECTION: usize = 32;
+/// The changes that a follower reads at once without a turn on `ldap::lane`.
+pub const FOLLOW_CHANGES_FREE: u32 = 64;
 /// How often an idle follower checks for a quorum and renews its cookie.
 pub const FOLLOW_TICK: Duration = Duration::from_secs(1);
 /// The pause that lets a busy node serve a watch, or an unconcerned sync search, in batches.

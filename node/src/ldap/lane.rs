@@ -21,6 +21,9 @@ use crate::limits;
 /// Clients are hashed into this many groups. Few run costly searches at once, so they rarely meet.
 const CLIENT_GROUPS: usize = 1024;
 
+/// All followers that lag count as this one client, because one large change wakes them all.
+pub(super) const FOLLOWERS: &str = "followers";
+
 /// The right to run one slice.
 pub(super) struct Turn {
     _place: OwnedSemaphorePermit,

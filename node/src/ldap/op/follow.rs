@@ -20,6 +20,7 @@ use super::query::{Query, Slice, Sliced, write_item};
 use super::replica_csn::CsnRange;
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::Follow;
+use crate::ldap::lane;
 use crate::ldap::respond::{self, Answer};
 use crate::limits;
 
@@ -68,6 +69,8 @@ pub struct Follower {
     /// It has caught up, and had nothing to send. A persistent search never pauses, because it
     /// would miss an entry that matches only briefly.
     pub may_pause: bool,
+    /// Its last slice has left changes unread, so the next one needs a turn.
+    lags: bool,
     cookie_sent: Instant,
     /// The identity of a search with proxied authorization.
     acts_as: Option<Identity>,
@@ -129,10 +132,16 @@ impl Follower {
             probed: 0,
             caught_up: 0,
             may_pause: false,
+            lags: false,
             cookie_sent: Instant::now(),
             acts_as: connection.is_proxy().then(|| connection.identity.clone()),
             authorized: Instant::now(),
         }))
+    }
+
+    /// Returns its position, if it has more changes to read.
+    pub fn lagging_at(&self) -> Option<Position> {
+        self.lags.then_some(self.position)
     }
 
     /// Ends the search with an error.
@@ -175,6 +184,7 @@ impl Follower {
         };
         self.may_pause = matches!((&halt, &self.protocol), (Halt::CaughtUp, Protocol::Sync { .. }))
             && connection.output.len() == output_before;
+        self.lags = matches!(halt, Halt::Paused);
         match (halt, self.stage) {
             (Halt::SizeLimit, _) => {
                 // The next attempt must get further, even if no update has carried a cookie.
@@ -239,7 +249,11 @@ impl Follower {
     fn pass(&mut self, connection: &mut Connection, view: &ReadView, began: Instant) -> Result<Halt, OpError> {
         let Follower { query, protocol, stage, position, newcomers, replayed, probed, .. } = self;
         let (full, output, id) = (connection.server.unsent.share(), &mut connection.output, query.message_id);
-        let (selection, mut sent) = (query.selection(), 0);
+        let (selection, mut sent, mut read) = (query.selection(), 0, 0);
+        let mut has_turn = || {
+            connection.turn = connection.turn.take().or_else(|| connection.server.lane.try_turn(lane::FOLLOWERS));
+            connection.turn.is_some()
+        };
         let halt = view.with_feed(&query.request(&selection), &connection.identity, |feed| {
             while let Some(change) = view.next_parsed_change(*position)? {
                 let (at, record) = (change.at, &change.record);
@@ -258,6 +272,8 @@ impl Follower {
                     Update::None
                 } else if query.for_replica {
                     newcomers.settle(record.entry_id, feed.update(&change)?)
+                } else if matches!(protocol, Protocol::Persistent(wanted) if !notify::may_report(record, wanted)) {
+                    Update::None
                 } else {
                     feed.update(&change)?
                 };
@@ -289,7 +305,11 @@ impl Follower {
                 if at == at.mark.end() {
                     (*replayed, *probed) = ((*stage == Stage::Replay).then_some(at.mark), 0);
                 }
-                if output.len() >= full || began.elapsed() >= limits::SEARCH_SLICE {
+                read += 1;
+                if output.len() >= full
+                    || began.elapsed() >= limits::SEARCH_SLICE
+                    || read == limits::FOLLOW_CHANGES_FREE && !has_turn()
+                {
                     return Ok(Halt::Paused);
                 }
             }

@@ -82,7 +82,19 @@ pub fn sync_update(
     sync_entry(output, id, (&view.spelled(dn), attributes), csns, &SyncState { state, entry_uuid, cookie });
 }
 
-/// Tells a persistent search about a change, if it has asked for that kind.
+/// Returns false if a persistent search ignores `record` whatever its entry, which can be huge.
+pub fn may_report(record: &ChangeRecord, wanted: &PersistentSearch) -> bool {
+    let types = match record.kind() {
+        RecordKind::Add => ChangeType::Add as u8,
+        RecordKind::Delete => ChangeType::Delete as u8,
+        RecordKind::Rename => ChangeType::Add as u8 | ChangeType::ModifyDn as u8,
+        _ => ChangeType::Modify as u8,
+    };
+    wanted.change_types & types != 0 && record.cause() != Cause::Login
+}
+
+/// Tells a persistent search about a change that [`may_report`] has passed, if it has asked for
+/// that kind.
 pub fn entry_change(
     view: &ReadView,
     output: &mut Vec<u8>,
@@ -102,7 +114,7 @@ pub fn entry_change(
         RecordKind::Rename => ChangeType::ModifyDn,
         _ => ChangeType::Modify,
     };
-    if wanted.change_types & change_type as u8 == 0 || record.cause() == Cause::Login {
+    if wanted.change_types & change_type as u8 == 0 {
         return;
     }
     let previous = record.old_dn.as_ref().filter(|_| was_in_result).map(|dn| view.spelled(dn));

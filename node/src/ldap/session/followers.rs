@@ -1,11 +1,12 @@
 //! Keeps the sync and persistent searches of a connection, and wakes them for changes.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bindery_wire::frame;
 
 use super::{End, Session};
 use crate::ldap::dispatch::{self, Interruption};
+use crate::ldap::lane;
 use crate::ldap::op::follow::Follower;
 use crate::ldap::op::query::{Slice, Sliced};
 use crate::ldap::respond::Answer;
@@ -44,6 +45,25 @@ impl Session {
         Ok(())
     }
 
+    /// Gives the followers their news. Of those that lag, only the one that lags most runs. It
+    /// comes first, because it uses the turn that [`Session::wait`] has taken.
+    pub(super) async fn serve_followers(&mut self) -> Result<(), End> {
+        // Followers keep the connection from counting as idle, which would end a transaction.
+        self.connection.expire_transaction();
+        self.followers.sort_by_key(|follower| (follower.lagging_at().is_none(), follower.lagging_at()));
+        for (at, follower) in std::mem::take(&mut self.followers).into_iter().enumerate() {
+            if at > 0 && follower.lagging_at().is_some() {
+                self.followers.push(follower);
+                continue;
+            }
+            self.follow(follower).await?;
+            if self.connection.output.len() >= self.flush_threshold() {
+                self.flush().await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns whether frequent requests have kept the followers from checking the quorum.
     pub(super) fn owes_quorum_check(&self) -> bool {
         self.can_follow() && self.checked.elapsed() >= 2 * limits::FOLLOW_TICK
@@ -62,11 +82,19 @@ impl Session {
         let changed = if self.owes_quorum_check() {
             Box::pin(reads.require_recent_quorum()).await
         } else {
-            tokio::select! {
+            let queue = self.followers.iter().find_map(Follower::lagging_at).map(|_| self.connection.server.clone());
+            let news = Box::pin(async move {
+                reads.wait_for_change(index, pause).await?;
+                let Some(server) = queue else { return Ok(None) };
+                // With pauses, a replica would never catch up while clients write.
+                Ok(Some(server.lane.turn(lane::FOLLOWERS, Duration::ZERO).await))
+            });
+            let news = tokio::select! {
                 biased;
                 read = self.read_more() => return read,
-                changed = Box::pin(reads.wait_for_change(index, pause)) => changed,
-            }
+                news = news => news,
+            };
+            news.map(|turn| self.connection.turn = turn)
         };
         self.changes_are_frequent = self.checked.elapsed() < pause.unwrap_or_default() + limits::FOLLOW_PAUSE;
         self.checked = Instant::now();

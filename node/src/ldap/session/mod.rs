@@ -342,14 +342,7 @@ impl Session {
             }
         }
         if self.can_follow() {
-            // Followers keep the connection from counting as idle, which would end a transaction.
-            self.connection.expire_transaction();
-            for follower in std::mem::take(&mut self.followers) {
-                Box::pin(self.follow(follower)).await?;
-                if self.connection.output.len() >= self.flush_threshold() {
-                    self.flush().await?;
-                }
-            }
+            Box::pin(self.serve_followers()).await?;
         }
         // The next read brings requests that may have arrived after this view's barrier.
         self.connection.forget_view();
