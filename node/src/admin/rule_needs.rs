@@ -1,7 +1,7 @@
 //! Finds the parts of access rules that need a higher feature level.
 
 use bindery_directory::PROTOCOL_LEVEL;
-use bindery_directory::access::{Rule, Who};
+use bindery_directory::access::{Rule, Who, set_reads};
 use bindery_model::filter::{Assertion, Filter};
 use bindery_model::schema::Schema;
 
@@ -11,7 +11,7 @@ const GROUPS_LEVEL: u32 = 2;
 /// What a list of access rules uses.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct RuleNeeds {
-    /// A filter tests `memberOf` or nested membership.
+    /// A filter or a set tests `memberOf` or nested membership.
     pub member_of: bool,
     pub dynamic_group: bool,
     pub extensible_object: bool,
@@ -25,6 +25,7 @@ impl RuleNeeds {
         let member_of = schema.attribute_id(b"memberOf");
         for rule in rules {
             needs.extended |= rule.is_extended();
+            needs.member_of |= member_of.is_some_and(|id| set_reads(rule, id, schema));
             if let Some(filter) = rule.to.filter.as_deref().and_then(|text| Filter::parse(text).ok()) {
                 filter.resolve(schema).for_each_item(&mut |test, assertion| {
                     needs.member_of |= member_of.is_some_and(|id| test.named == Some(id))
@@ -52,7 +53,7 @@ impl RuleNeeds {
     /// Says what needs a level above 1. Returns `None` if nothing does.
     pub fn describe(self) -> Option<String> {
         let parts = [
-            (self.member_of, "a filter on membership"),
+            (self.member_of, "a test of membership"),
             (self.dynamic_group, "a dynamic group"),
             (self.extensible_object, "attrs=@extensibleObject"),
             (self.extended, "a condition on values, sets, levels or the connection"),

@@ -3,16 +3,22 @@
 
 use bindery_directory::Virtuals;
 use bindery_directory::access::{Grant, Pattern, Rights, Rule, Style, Who, folded_pattern, matches_empty_dn};
-use bindery_model::filter::Filter;
+use bindery_model::filter::{Assertion, Filter};
 use bindery_model::schema::Schema;
 
 /// Explains why the filter of `rule` cannot select the entries that it describes, if so.
 pub fn blind_filter(rule: &Rule, schema: &Schema) -> Option<&'static str> {
-    let (virtuals, mut is_blind) = (Virtuals::of(schema), false);
-    Filter::parse(rule.to.filter.as_deref()?).ok()?.resolve_request(schema).for_each_item(&mut |test, _| {
+    let (virtuals, mut is_blind, mut is_for_requests) = (Virtuals::of(schema), false, false);
+    Filter::parse(rule.to.filter.as_deref()?).ok()?.resolve_request(schema).for_each_item(&mut |test, assertion| {
         is_blind |= test.dn_attributes || test.named.is_some_and(|id| virtuals.get(id).is_some());
+        is_for_requests |= matches!(assertion, Assertion::Related { .. } | Assertion::Certificate { .. });
     });
-    is_blind.then_some("its filter sees neither the DN nor attributes such as entryDN: select entries with dn.STYLE=")
+    if is_blind {
+        return Some("its filter sees neither the DN nor attributes such as entryDN: select entries with dn.STYLE=");
+    }
+    is_for_requests.then_some(
+        "its filter never matches, because only searches can compare certificates or use rules such as dnSubtreeMatch",
+    )
 }
 
 /// Explains the first part of `rule` that may grant more or less than in slapd.
@@ -100,6 +106,7 @@ mod tests {
         for (rule, says) in [
             ("filter=(ou:dn:=guests) by * none", "its filter"),
             ("filter=(!(entryDN=o=a)) by * read", "its filter"),
+            ("filter=(manager:dnSubtreeMatch:=o=a) by * none", "only searches"),
             ("* by realdn.regex=^(uid=a,.*)?$ none", "anonymous"),
             (r"dn.regex=^uid=\\d+, by * read", "backslash"),
             (r"* by dn.regex=^cn=[^\\,]+, read", "backslash"),

@@ -66,5 +66,6 @@ pub use preset::{PASSWORD_ATTRIBUTES, Preset, is_secret};
 pub(crate) use require::{no_access, require_known, require_tree_access};
 pub use rights::{Grant, Rights};
 pub use rule::{Clause, Pattern, PeerCondition, Rule, Style, Target, Then, ValuePattern, Who};
+pub use set::set_reads;
 pub(crate) use table::EVERYTHING;
 pub use table::Table;

@@ -11,6 +11,7 @@
 //! apply to it.
 
 use super::name::{expanded, normal_name};
+use super::rule::{Rule, Who};
 use crate::error::DirectoryError;
 use bindery_model::dn::Dn;
 use bindery_model::schema::{AttrId, Schema};
@@ -73,6 +74,12 @@ pub(super) struct Scene<'a> {
 }
 
 type Elements = BTreeSet<String>;
+
+/// Returns whether a set in `rule` reads `attribute`.
+pub fn set_reads(rule: &Rule, attribute: AttrId, schema: &Schema) -> bool {
+    let reads = |text: &str| Set::parse(text, schema).is_ok_and(|set| set.reads(&|id| id == attribute));
+    rule.by.iter().flat_map(|clause| &clause.who).any(|who| matches!(who, Who::Set { text, .. } if reads(text)))
+}
 
 impl Set {
     pub(super) fn parse(text: &str, schema: &Schema) -> Result<Set, String> {

@@ -163,6 +163,14 @@ impl<'a> Layout<'a> {
         self.databases.sort_by_key(|database| Reverse(database.contexts.iter().map(depth).max()));
     }
 
+    /// Returns the first `rootdn` of a database that is not nested. That of a nested one has no
+    /// rights above its suffix.
+    pub fn main_root_dn(&self) -> Option<&'a str> {
+        let outer = self.databases.iter().filter(|database| database.contexts.iter().any(|context| !context.is_nested));
+        let mut directives = outer.flat_map(|database| &database.directives).chain(&self.global);
+        directives.find(|one| one.key() == "rootdn").map(|one| one.first())
+    }
+
     /// Returns whether the databases differ in their default password policy, or in having one.
     pub fn policies_differ(&self) -> bool {
         let policy = |database: &Database| {

@@ -277,6 +277,14 @@ fn a_dn_in_cn_config_may_contain_spaces() {
 }
 
 #[test]
+fn the_rootdn_of_a_nested_database_does_not_become_the_administrator() {
+    let plan = read("database mdb\nsuffix ou=b,o=a\nrootdn cn=b,o=a\ndatabase mdb\nsuffix o=a\nrootdn cn=a,o=a\n");
+    assert!(plan.settings.contains("# admin cn=a,o=a\n"), "{}", plan.settings);
+    let plan = read("database mdb\nsuffix ou=b,o=a\nrootdn cn=b,o=a\ndatabase mdb\nsuffix o=a\n");
+    assert!(!plan.settings.contains("# admin"), "{}", plan.settings);
+}
+
+#[test]
 fn different_default_policies_need_a_review() {
     let outcomes = |policies: [&str; 2]| {
         let [first, second] = policies;

@@ -54,6 +54,7 @@ pub fn plan(directives: &[Directive]) -> Plan {
         // Programs compare DNs as strings with those that they got from slapd.
         translation.lines.push("set names.escape hex".to_owned());
     }
+    translation.administrator = layout.main_root_dn().map(str::to_owned);
     let global = translation.section(&layout.global, None);
     let mut own = Vec::new();
     for database in &layout.databases {
@@ -343,9 +344,8 @@ impl<'a> Translation<'a> {
         }
     }
 
-    fn administrator(&mut self, name: &str) -> (Outcome, String) {
-        let first = self.administrator.get_or_insert_with(|| name.to_owned());
-        let text = match first.eq_ignore_ascii_case(name) {
+    fn administrator(&self, name: &str) -> (Outcome, String) {
+        let text = match self.administrator.as_ref().is_some_and(|main| main.eq_ignore_ascii_case(name)) {
             true => format!(
                 "the administrator: set bootstrap.admin_dn before creating the cluster, or run: echo {} | bindery config apply -",
                 shell_word(&format!("admin {name}"))

@@ -86,11 +86,12 @@ impl<'a> Groups<'a> {
 
     /// Checks that an access rule sees the same memberships as it did in slapd.
     pub fn check_rule(&self, rule: &Rule) -> Result<(), String> {
-        if let Some(filter) = rule.to.filter.as_deref().and_then(|text| Filter::parse(text).ok()) {
-            let filter = filter.resolve(self.schema);
-            let differing = self.differing.iter().find(|id| filter.mentions(**id));
-            if let Some(attribute) = differing.and_then(|id| self.schema.attribute_by_id(*id)) {
-                return Err(format!("its filter needs {}, whose values may differ from slapd's", attribute.name()));
+        let filter = rule.to.filter.as_deref().and_then(|text| Some(Filter::parse(text).ok()?.resolve(self.schema)));
+        for attribute in self.differing.iter().filter_map(|id| self.schema.attribute_by_id(*id)) {
+            let is_in_filter = filter.as_ref().is_some_and(|filter| filter.mentions(attribute.id));
+            if is_in_filter || rules::set_reads(rule, attribute.id, self.schema) {
+                let part = if is_in_filter { "filter" } else { "set" };
+                return Err(format!("its {part} needs {}, whose values may differ from slapd's", attribute.name()));
             }
         }
         for (class, attribute) in named_groups(rule) {

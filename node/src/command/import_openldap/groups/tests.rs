@@ -93,6 +93,12 @@ fn differences_from_slapd_are_reported() {
 #[test]
 fn a_rule_is_usable_only_if_it_sees_the_same_members() {
     let by_filter = "filter=(memberOf=cn=g,o=a) by * none";
+    for (overlay, is_usable) in
+        [("overlay memberof", true), ("overlay memberof\noverlay nestgroup", false), ("", false)]
+    {
+        let plan = conf(&format!("{overlay}\naccess to * by set=\"user/memberOf & [cn=g,o=a]\" none by * read"));
+        assert_eq!(plan.access_is_usable_at(u32::MAX), is_usable, "{overlay}: {}", open(&plan));
+    }
     for (overlay, rule, is_usable) in [
         ("overlay memberof", by_filter, true),
         ("overlay memberof", "* by group/groupOfURLs/memberURL=\"cn=g,o=a\" none", true),
