@@ -31,6 +31,16 @@ fn mirror(node: &Node, lines: &str) -> String {
 }
 
 #[test]
+fn a_mirror_removes_the_own_policy_that_an_account_has_lost_in_389() {
+    let cluster = with_schema();
+    let node = &cluster.nodes[0];
+    mirror(node, &format!("nsUniqueId: 1\npwdPolicySubentry: cn=nsPwPolicyEntry,{SUFFIX}"));
+    assert_eq!(found(node, "(pwdPolicySubentry=*)"), Some(1));
+    has(&mirror(node, "nsUniqueId: 1"), "1 replaced");
+    assert_eq!(found(node, "(pwdPolicySubentry=*)"), Some(0));
+}
+
+#[test]
 fn a_load_names_what_389_has_barred_or_hidden() {
     let cluster = with_schema();
     let node = &cluster.nodes[0];

@@ -12,7 +12,7 @@ use crate::tree::name_cache::LocalAncestry;
 use crate::tree::records::Published;
 use crate::tree::tables::{self, ID2ENTRY};
 use bindery_model::dn::NormDn;
-use bindery_model::entry_codec::StoredEntry;
+use bindery_model::entry_codec::{StoredAttribute, StoredEntry};
 use bindery_model::schema::AttrId;
 
 /// The credentials that a bind is checked against. Verifying a password costs much time and
@@ -143,6 +143,14 @@ impl ReadView {
             StoredEntry::parse(bytes).map(&mut read).map_err(|error| error.to_string())
         })?;
         found.transpose().map_err(|error| DirectoryError::inconsistent(format!("entry {id}: {error}")))
+    }
+
+    /// Returns the size of the entry `name`, without reading its out-of-line values. Returns 0 if
+    /// there is none, or if it cannot be read.
+    pub fn entry_bytes(&self, name: &str) -> usize {
+        let id = Name::parse(name, &self.config.schema).ok().and_then(|name| self.id_of(&name.norm).ok()?);
+        let bytes = |own: StoredAttribute<'_>| own.out_of_line().map_or(own.values_bytes(), |size| size.bytes as usize);
+        id.and_then(|id| self.with_entry(id, |stored| stored.attributes().map(bytes).sum()).ok()?).unwrap_or(0)
     }
 
     /// Returns the credentials for a simple bind as `name`. Returns `None` for an unknown DN,

@@ -135,7 +135,7 @@ fn put_uncontested(
             } else if wanted.equals(&old.entry, view.schema()) {
                 return Ok(false);
             }
-            unlock(&add.dn, &wanted.lifted_lock(&old.entry, view.schema()), block.target)?;
+            lift(&add.dn, &wanted.lifted(&old.entry, view.schema()), block.target)?;
         }
         if !wanted.rivals(&view)?.is_empty() {
             missing_parent = wanted.occupant.is_none().then(|| key.to_vec());
@@ -146,8 +146,8 @@ fn put_uncontested(
     block.flush()
 }
 
-/// Removes the attributes of a lock from the entry `dn`.
-fn unlock(dn: &str, attributes: &[&str], target: &dyn Target) -> Result<(), MirrorError> {
+/// Removes `attributes` from the entry `dn`.
+fn lift(dn: &str, attributes: &[&str], target: &dyn Target) -> Result<(), MirrorError> {
     if attributes.is_empty() {
         return Ok(());
     }
@@ -221,7 +221,8 @@ struct Block<'a> {
 
 impl Block<'_> {
     fn push(&mut self, add: Add) -> Result<(), MirrorError> {
-        let bytes = add.encoded_len();
+        // Apply holds the entries that a block replaces, too.
+        let bytes = add.encoded_len().max(self.target.view()?.entry_bytes(&add.dn));
         if self.entries.len() >= self.target.block_entries() || self.bytes + bytes > self.bytes_max {
             self.flush()?;
         }

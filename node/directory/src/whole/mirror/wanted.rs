@@ -58,20 +58,21 @@ impl Wanted {
             GENERATED.contains(&name) || (!self.is_dumped && ACCOUNT_ATTRIBUTES.contains(&name))
         };
         let (mut new, mut old) = (self.entry.attributes.iter(), stored.attributes.iter());
-        self.lifted_lock(stored, schema).is_empty()
+        self.lifted(stored, schema).is_empty()
             && new.all(|new| stored.get(&new.description).is_some_and(|old| same(&new.values, &old.values)))
             && old.all(|old| self.entry.get(&old.description).is_some() || survives(old.description.id))
     }
 
-    /// Returns the attributes of a lock that `stored` has and must lose, although replacing it
-    /// would keep them. An export of 389 Directory Server has no `entryCSN`, but shows all locks.
-    pub(super) fn lifted_lock(&self, stored: &Entry, schema: &Schema) -> Vec<&'static str> {
+    /// Returns the attributes that `stored` must lose, although replacing it would keep them. An
+    /// export of 389 Directory Server has no `entryCSN`, but shows all locks and own policies.
+    pub(super) fn lifted(&self, stored: &Entry, schema: &Schema) -> Vec<&'static str> {
         let has = |entry: &Entry, name: &str| schema.attribute_id(name.as_bytes()).is_some_and(|id| entry.has(id));
         let is_lifted = |name: &&str| has(stored, name) && !has(&self.entry, name);
-        if self.is_dumped || !has(&self.entry, "nsUniqueId") || !is_lifted(&DISABLED) {
+        if self.is_dumped || !has(&self.entry, "nsUniqueId") {
             return Vec::new();
         }
-        LOCK.into_iter().filter(is_lifted).collect()
+        let lock = LOCK.into_iter().filter(|_| is_lifted(&DISABLED));
+        lock.chain(["pwdPolicySubentry"]).filter(is_lifted).collect()
     }
 
     /// Returns the other entries that hold one of this entry's unique values, with the attribute.
