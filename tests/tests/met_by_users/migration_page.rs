@@ -142,6 +142,9 @@ fn u45_u50_the_migration_page_leads_to_the_switch_and_back() {
     assert_eq!(users(node.ldap), "partner reader u1 u2");
 
     old.add_person(SUFFIX, "late").unwrap().ok();
+    // After a failed export, the switch stops, and leaves no file that a mirror could load.
+    let switch = site.steps.last().unwrap().lines().nth(1).unwrap();
+    site.shell(&format!("slapcat() {{ false; }}\n! {{ {switch}; }}\n[ ! -e all.ldif ]"));
     site.step();
     assert_eq!(users(node.ldap), "late partner reader u1 u2");
 
