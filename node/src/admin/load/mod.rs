@@ -113,8 +113,11 @@ async fn run(job: Job, requests: Streaming<LoadRequest>, _permit: OwnedSemaphore
             let mut summary = counters.summary(&end, bulk, started.elapsed(), cpu_ms);
             if summary.complete && !options.dry_run {
                 let view = job.shared.parts.directory.view();
-                let late = notes::late_policy(Counters::get(&counters.new_accounts), policies_before, &view);
-                let advice = notes::advice(&summary, &view);
+                let (completed, new_accounts) = (summary.clone(), Counters::get(&counters.new_accounts));
+                let advising = tokio::task::spawn_blocking(move || {
+                    (notes::advice(&completed, &view), notes::late_policy(new_accounts, policies_before, &view))
+                });
+                let (advice, late) = advising.await.unwrap_or_default();
                 summary.notes.extend(advice.into_iter().chain(late));
             }
             tracing::info!(

@@ -122,7 +122,7 @@ pub fn late_policy(new_accounts: u64, policies_before: usize, view: &ReadView) -
     is_late.then(|| warning.to_owned())
 }
 
-/// Returns advice on a load that has been completed.
+/// Returns advice on a load that has been completed. Reads many entries, and so blocks.
 pub fn advice(summary: &LoadSummary, view: &ReadView) -> Vec<String> {
     // The load has succeeded even if the policies cannot be read. `healthcheck` reports that.
     let mut notes = view.password_policy_warnings().unwrap_or_default();

@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::block::Block;
+use super::block::{Block, Remainder};
 use super::length::Length;
 use crate::admin::convert;
 use crate::admin::load::job::Options;
@@ -244,16 +244,12 @@ impl Stage {
 
     /// Retries a block, with nothing else in flight, until it is applied or the error is known.
     ///
-    /// With `continue_on_error`, skips a refused entry. The entries before and after it are
-    /// proposed as separate blocks, so that this function evaluates no entry more than twice.
+    /// With `continue_on_error`, skips a refused entry.
     async fn settle_alone(&self, proposed: Proposed) -> Result<(), Halt> {
-        let mut left = VecDeque::from([proposed.block]);
+        let mut left = Remainder::new(proposed.block);
         self.refuse_unknown(&proposed.outcome)?;
         let mut failures = 0;
-        while let Some(block) = left.pop_front() {
-            if block.is_empty() {
-                continue;
-            }
+        while let Some(block) = left.take() {
             let Proposed { block, outcome, .. } = self.propose(block, self.options.existing).await;
             match outcome {
                 Outcome::Done { done, .. } => {
@@ -269,9 +265,7 @@ impl Stage {
                     if !self.options.continue_on_error {
                         return Err(Halt::End(End::stopped("the directory refused an entry")));
                     }
-                    let (before, after) = block.split_around(at);
-                    left.push_front(after);
-                    left.push_front(before);
+                    left.skip(block, at);
                 }
                 Outcome::Failed(error) => {
                     self.refuse_unknown(&Outcome::Failed(error.clone()))?;
@@ -279,7 +273,7 @@ impl Stage {
                     if failures > RETRIES {
                         return Err(Halt::End(End::stopped(error.to_string())));
                     }
-                    left.push_front(block);
+                    left.put_back(block);
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
             }

@@ -16,6 +16,7 @@ pub use block::size as block_size;
 use std::sync::Arc;
 
 use bindery_directory::bulk::SortSpace;
+use bindery_directory::command::ExistingMode;
 use bindery_proto::admin::LoadPhase;
 use bindery_store::OsFiles;
 use tokio::sync::{mpsc, watch};
@@ -32,11 +33,23 @@ const BLOCK_QUEUE_LEN: usize = 1;
 
 /// Runs an incremental load.
 pub async fn run(job: &Job, input: receive::Chunks) -> Result<End, Status> {
-    let config = &job.shared.parts.config;
-    let folder = match WorkFolder::make(config.load_folder()) {
+    let folder = match WorkFolder::make(job.shared.parts.config.load_folder()) {
         Ok(folder) => folder,
         Err(why) => return Ok(End::stopped(why)),
     };
+    let ended = run_in(&folder, job, input).await;
+    discard(folder).await;
+    ended
+}
+
+/// Drops temporary files on another thread. Deleting gigabytes would stall consensus.
+async fn discard(files: impl Send + 'static) {
+    // This fails only if the node is stopping.
+    let _ = tokio::task::spawn_blocking(move || drop(files)).await;
+}
+
+async fn run_in(folder: &WorkFolder, job: &Job, input: receive::Chunks) -> Result<End, Status> {
+    let config = &job.shared.parts.config;
     let sort_space = SortSpace {
         files: Arc::new(OsFiles),
         prefix: folder.path().join("incoming"),
@@ -65,6 +78,7 @@ pub async fn run(job: &Job, input: receive::Chunks) -> Result<End, Status> {
         };
     }
     if job.options.dry_run {
+        discard(placed).await;
         return Ok(End::default());
     }
     job.counters.begin_phase(LoadPhase::Applying, Counters::get(&job.counters.phase_done));
@@ -79,9 +93,11 @@ pub async fn run(job: &Job, input: receive::Chunks) -> Result<End, Status> {
         job.replies.clone(),
     );
     let runtime = tokio::runtime::Handle::current();
+    let replaced_in = (job.options.existing == ExistingMode::Replace).then(|| job.shared.parts.directory.clone());
+    let replaced_bytes = move |dn: &str| replaced_in.as_ref().map_or(0, |directory| directory.view().entry_bytes(dn));
     // Allocating, encoding and freeing thousands of values would stall the threads that serve
     // clients.
-    let reading = background::start("load", move || block::read(placed, block_bytes, &wanted, &blocks));
+    let reading = background::start("load", move || block::read(placed, replaced_bytes, block_bytes, &wanted, &blocks));
     let adding = background::start("load", move || runtime.block_on(stage.run(taken, &length)));
     let (reading, adding) = match (reading, adding) {
         (Ok(reading), Ok(adding)) => (reading, adding),
