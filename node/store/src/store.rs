@@ -94,7 +94,8 @@ impl Store {
         if dirty * DIRTY_CEILING_SHARE > cache.frame_count() && dirty > cache.free_frames() {
             return true;
         }
-        let space = self.shared.space.lock().counts();
+        // The holder of this lock may be resizing the file, and the caller must not wait for that.
+        let Some(space) = self.shared.space.try_lock().map(|space| space.counts()) else { return false };
         space.deferred > self.deferred_blocks && space.deferred * DIRTY_CEILING_SHARE > space.used
     }
 

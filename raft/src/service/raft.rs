@@ -104,7 +104,10 @@ impl RaftService for RaftServer {
         request: Request<Streaming<wire::SnapshotFrame>>,
     ) -> Result<Response<wire::SnapshotResponse>, Status> {
         let (running, from) = self.inner.admit_leader(&request)?;
-        snapshot_receive::receive(&running, from, request.into_inner()).await.map(Response::new)
+        // Unlike this call, a task is not cancelled when the connection breaks.
+        let receiving =
+            tokio::spawn(async move { snapshot_receive::receive(&running, from, request.into_inner()).await });
+        receiving.await.map_err(|_| Status::unavailable("this node is stopping"))?.map(Response::new)
     }
 
     async fn transfer_leader(
