@@ -1,10 +1,11 @@
 //! The memory that a node takes for entries far larger than a page.
 
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, binary};
 use bindery_wire::request::ChangeOperation::{Add, Delete, Replace};
 
 const MIB: u64 = 1 << 20;
@@ -107,6 +108,25 @@ fn a_client_that_stops_reading_a_photo_holds_up_nobody() {
 }
 
 #[test]
+fn dumps_that_nobody_reads_leave_threads_for_other_work() {
+    let (cluster, mut client) = start_with_suffix(1024);
+    for number in 0..100 {
+        add_portrait(&mut client, &format!("cn={number},{SUFFIX}"), &noise(number, 200_000));
+    }
+    let node = &cluster.nodes[0];
+    let mut dump = Command::new(binary());
+    dump.args(["dump", "--timeout", "300", "--data"]).arg(node.data()).stdin(Stdio::null()).stdout(Stdio::piped());
+    let dumps: Vec<_> = (0..40).map(|_| dump.spawn().expect("bindery runs")).collect();
+    std::thread::sleep(Duration::from_secs(3));
+    node.admin_ok(&["access", "check", "--as", &format!("cn=0,{SUFFIX}"), "--to", SUFFIX]);
+    std::thread::scope(|scope| {
+        for dump in dumps {
+            scope.spawn(|| assert!(dump.wait_with_output().expect("its output").status.success()));
+        }
+    });
+}
+
+#[test]
 fn copying_and_replacing_a_large_photo_stay_within_the_memory_limit() {
     let (cluster, mut client) = start_with_suffix(MEMORY_MIB);
     // The small photos fill the page cache.
@@ -123,6 +143,23 @@ fn copying_and_replacing_a_large_photo_stay_within_the_memory_limit() {
     client.modify(&dn, &[(Replace, "jpegPhoto", &[&noise(0, 15_000_000)])]).expect("an answer").ok();
     println!("peak {} MiB", node.resident_peak_bytes() / MIB);
     node.assert_peak_within(MEMORY_MIB);
+}
+
+#[test]
+fn a_load_that_drops_many_photos_stays_within_the_memory_limit() {
+    for mode in [&["--mirror"][..], &["--existing", "replace"]] {
+        let (cluster, mut client) = start_with_suffix(MEMORY_MIB);
+        let mut ldif = format!("dn: {SUFFIX}\nobjectClass: domain\n");
+        for number in 0..MEMORY_MIB * 2 {
+            add_portrait(&mut client, &format!("cn={number},{SUFFIX}"), &"p".repeat(1_000_000));
+            ldif += &format!("\ndn: cn={number},{SUFFIX}\nobjectClass: inetOrgPerson\nsn: x\n");
+        }
+        let (node, path) = (&cluster.nodes[0], cluster.path().join("plain.ldif"));
+        std::fs::write(&path, ldif).expect("a file");
+        node.admin_ok(&[&["load"], mode, &[path.to_str().expect("UTF-8")]].concat());
+        assert!(client.search(&search(SUFFIX, "(jpegPhoto=*)")).expect("an answer").ok().entries.is_empty());
+        node.assert_peak_within(MEMORY_MIB);
+    }
 }
 
 /// Returns text that hardly compresses, and that LDIF has to encode.

@@ -39,6 +39,9 @@ const CALLS_MAX: u32 = 1024;
 const LOADS_MAX: usize = 1;
 /// The maximum number of concurrent `History` calls per node. A large revert needs about 10 MiB.
 const HISTORIES_MAX: usize = 4;
+/// The dumps and backups that run at once. Further ones wait. Each holds a blocking thread for as
+/// long as its client reads, and apply, checkpoints and log reads need the remaining threads.
+const EXPORTS_MAX: usize = crate::limits::BLOCKING_THREADS - 8;
 /// The maximum number of watches per node. Each buffers a few replies for a slow client.
 const WATCHES_MAX: usize = 32;
 
@@ -76,6 +79,7 @@ pub async fn serve(
         parts,
         started: Instant::now(),
         loads: Arc::new(Semaphore::new(LOADS_MAX)),
+        exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
         histories: Arc::new(Semaphore::new(HISTORIES_MAX)),
         watches: Arc::new(Semaphore::new(WATCHES_MAX)),
         history_turn: Mutex::new(()),

@@ -25,6 +25,7 @@ use bindery_proto::admin::{
     TransferLeaderRequest, UnlockAccountReply, UnlockAccountRequest, VerifyReply, VerifyRequest, WatchRequest,
     admin_server, backup_reply,
 };
+use bindery_raft::BarrierError;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataValue;
@@ -33,7 +34,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::handler::{
     account, check_access, config, dump, explain, feature, health, history, member, revoke, schema, status, verify,
 };
-use super::shared::Shared;
+use super::shared::{AdminParts, Shared};
 use super::snapshot::{self, Messages};
 use super::{audit, convert, load};
 use crate::host::time::now_s;
@@ -62,7 +63,12 @@ impl AdminService {
 
     /// Returns an up-to-date view, or the last applied state if there is no quorum.
     async fn read(&self) -> Result<Read, Status> {
-        let read = self.shared.parts.reads.read(ReadLevel::Prefer, 0).await;
+        let AdminParts { reads, cluster, .. } = &self.shared.parts;
+        let read = match reads.read(ReadLevel::Prefer, 0).await {
+            // `reads.prefer_max_age` is meant for LDAP clients, which get no warning.
+            Err(BarrierError::NoQuorum { .. }) if !cluster.has_diverged() => reads.read(ReadLevel::Local, 0).await,
+            read => read,
+        };
         read.map_err(|error| Status::unavailable(format!("not applied: {error}")))
     }
 
@@ -312,13 +318,14 @@ impl admin_server::Admin for AdminService {
 
     async fn dump(&self, request: Request<DumpRequest>) -> Result<Response<Self::DumpStream>, Status> {
         let request = audit::about(request, |asked| asked.base.clone());
+        let turn = self.shared.export_turn().await;
         let mut view = self.export_view(request.local).await?;
         // Unlike a backup, LDIF cannot carry the work that remains. That work needs a quorum.
         if view.unfinished_repairs() > 0 && !request.local {
             drop(view);
             view = self.shared.parts.reads.fully_repaired().await;
         }
-        dump::start(view, request).map(Response::new)
+        dump::start(view, request, turn).map(Response::new)
     }
 
     type HistoryStream = history::Replies;
@@ -342,9 +349,10 @@ impl admin_server::Admin for AdminService {
             data: |data| BackupReply { message: Some(backup_reply::Message::Data(data)) },
             last: |summary| BackupReply { message: Some(backup_reply::Message::Summary(summary)) },
         };
+        let turn = self.shared.export_turn().await;
         // The snapshot will be at least as recent as this view.
         self.export_view(request.into_inner().local).await?;
-        Ok(Response::new(snapshot::start(self.shared.parts.directory.clone(), messages)))
+        Ok(Response::new(snapshot::start(self.shared.parts.directory.clone(), messages, Some(turn))))
     }
 
     async fn confirm_backup(&self, _: Request<ConfirmBackupRequest>) -> Result<Response<ConfirmBackupReply>, Status> {
@@ -445,7 +453,8 @@ impl admin_server::Admin for AdminService {
         let now_us = i64::try_from(self.shared.parts.clock.now_us()).unwrap_or(i64::MAX);
         let request = audit::about(request, |asked| asked.dn.clone());
         let passes_through = self.shared.parts.config.pass_through.is_some();
-        self.answer(async |view| account::show(&view, &request.dn, now_us, passes_through)).await
+        self.answer(async |view| self.blocking(move || account::show(&view, &request.dn, now_us, passes_through)).await)
+            .await
     }
 
     async fn lock_account(&self, request: Request<LockAccountRequest>) -> Result<Response<LockAccountReply>, Status> {

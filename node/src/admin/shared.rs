@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bindery_directory::command::{Command, Operation, SetSetting};
 use bindery_directory::{Directory, Identity, OpErrorKind, ReadView};
 use bindery_raft::{Clock, Cluster};
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::config::Config;
@@ -40,6 +40,7 @@ pub struct Shared {
     pub parts: AdminParts,
     pub started: Instant,
     pub loads: Arc<Semaphore>,
+    pub exports: Arc<Semaphore>,
     pub histories: Arc<Semaphore>,
     pub watches: Arc<Semaphore>,
     /// Readers of the history take turns, so that together they use only one blocking thread.
@@ -50,6 +51,11 @@ impl Shared {
     /// Returns a view on which a change may be checked and refused, even if this node lags.
     pub async fn view_for_change(&self) -> Result<ReadView, tonic::Status> {
         Ok(self.parts.reads.before_write().await.map_err(WriteError::from)?.view)
+    }
+
+    /// Waits until another dump or backup may begin.
+    pub async fn export_turn(&self) -> OwnedSemaphorePermit {
+        self.exports.clone().acquire_owned().await.expect("the semaphore is never closed")
     }
 
     /// Sets or clears a replicated flag. Flags are stored as settings, because older versions

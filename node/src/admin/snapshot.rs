@@ -3,7 +3,7 @@
 use bindery_directory::{Directory, DirectoryError};
 use bindery_proto::admin::BackupSummary;
 use bytes::Bytes;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -20,10 +20,15 @@ pub struct Messages<R> {
 }
 
 /// Starts streaming a snapshot. It pins its version and that version's disk blocks until it
-/// finishes or the receiver stops reading.
-pub fn start<R: Send + 'static>(directory: Directory, messages: Messages<R>) -> ReceiverStream<Result<R, Status>> {
+/// finishes or the receiver stops reading. A backup holds its `turn` as long.
+pub fn start<R: Send + 'static>(
+    directory: Directory,
+    messages: Messages<R>,
+    turn: Option<OwnedSemaphorePermit>,
+) -> ReceiverStream<Result<R, Status>> {
     let (replies, stream) = mpsc::channel(CHUNK_QUEUE_LEN);
     tokio::task::spawn_blocking(move || {
+        let _turn = turn;
         if let Err(error) = run(&directory, &messages, &replies) {
             tracing::error!("sending a snapshot: {error}");
             stream::send(&replies, Err(Status::internal(error.to_string())));

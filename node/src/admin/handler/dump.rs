@@ -9,7 +9,7 @@ use bindery_model::filter::Filter;
 use bindery_model::ldif::Writer;
 use bindery_model::schema::Schema;
 use bindery_proto::admin::{DumpReply, DumpRequest, DumpSummary, dump_reply};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -27,7 +27,11 @@ type Replies = mpsc::Sender<Result<DumpReply, Status>>;
 
 /// Starts a dump of `view`. The dump pins this version and its disk blocks until it finishes or
 /// the client stops reading.
-pub fn start(view: ReadView, request: DumpRequest) -> Result<ReceiverStream<Result<DumpReply, Status>>, Status> {
+pub fn start(
+    view: ReadView,
+    request: DumpRequest,
+    turn: OwnedSemaphorePermit,
+) -> Result<ReceiverStream<Result<DumpReply, Status>>, Status> {
     let filter = match request.filter.as_str() {
         "" => None,
         text => Some(Filter::parse(text).map_err(|error| Status::invalid_argument(format!("{text}: {error}")))?),
@@ -35,6 +39,7 @@ pub fn start(view: ReadView, request: DumpRequest) -> Result<ReceiverStream<Resu
     let walk = Walk::new(view.clone(), &request.base).map_err(convert::of_refusal)?;
     let (replies, stream) = mpsc::channel(CHUNK_QUEUE_LEN);
     tokio::task::spawn_blocking(move || {
+        let _turn = turn;
         if let Err(error) = run(&view, walk, filter.as_ref(), request.no_wrap, &replies) {
             tracing::error!("dump: {error}");
             stream::send(&replies, Err(convert::of_refusal(error)));

@@ -138,6 +138,6 @@ impl peer_server::Peer for PeerService {
             data: |data| FetchSnapshotReply { data, last: false },
             last: |_| FetchSnapshotReply { data: bytes::Bytes::new(), last: true },
         };
-        Ok(Response::new(snapshot::start(directory, messages)))
+        Ok(Response::new(snapshot::start(directory, messages, None)))
     }
 }
