@@ -77,6 +77,7 @@ pub fn open(files: &dyn FileSystem, path: &Path, options: &StoreOptions) -> Resu
         file,
         cache,
         trickler,
+        known_space: Mutex::new(space.counts()),
         space: Mutex::new(space),
         current: ArcSwap::from_pointee(version),
         writer: WriterLock::default(),

@@ -8,7 +8,7 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::cache::{Cache, Trickler};
 use crate::meta::Meta;
-use crate::space::{ReleasedVersions, Space};
+use crate::space::{ReleasedVersions, Space, SpaceCounts};
 use crate::store_file::StoreFile;
 use crate::version::Version;
 
@@ -17,6 +17,8 @@ pub struct Shared {
     pub file: Arc<StoreFile>,
     pub cache: Arc<Cache>,
     pub space: Mutex<Space>,
+    /// What [`Shared::recent_space`] has last returned.
+    pub known_space: Mutex<SpaceCounts>,
     /// The newest published version.
     pub current: ArcSwap<Version>,
     /// Held by the open transaction.
@@ -31,6 +33,17 @@ pub struct Shared {
     pub released: ReleasedVersions,
     /// Stops the trickle thread when the last handle is dropped.
     pub trickler: Trickler,
+}
+
+impl Shared {
+    /// Returns the block counts, or the previous ones if that would mean waiting. The holder of
+    /// `space` may be resizing the file.
+    pub fn recent_space(&self) -> SpaceCounts {
+        let counts = self.space.try_lock().map(|space| space.counts());
+        let mut known = self.known_space.lock();
+        *known = counts.unwrap_or(*known);
+        *known
+    }
 }
 
 /// The single-writer lock. It has no guard, so that a transaction can own it and be `Send`.

@@ -81,6 +81,11 @@ impl Store {
         StoreStats::gather(&self.shared)
     }
 
+    /// Returns [`StoreStats::file_bytes`], or a recent value. It never waits for the disk.
+    pub fn file_bytes(&self) -> u64 {
+        self.shared.recent_space().blocks * crate::layout::BLOCK_BYTES as u64
+    }
+
     /// Returns whether an I/O error has made the store unusable.
     pub fn is_poisoned(&self) -> bool {
         self.shared.file.usable().is_err()
@@ -94,8 +99,7 @@ impl Store {
         if dirty * DIRTY_CEILING_SHARE > cache.frame_count() && dirty > cache.free_frames() {
             return true;
         }
-        // The holder of this lock may be resizing the file, and the caller must not wait for that.
-        let Some(space) = self.shared.space.try_lock().map(|space| space.counts()) else { return false };
+        let space = self.shared.recent_space();
         space.deferred > self.deferred_blocks && space.deferred * DIRTY_CEILING_SHARE > space.used
     }
 
@@ -137,4 +141,13 @@ impl Store {
     pub fn is_same(&self, other: &Store) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
+}
+
+#[test]
+fn polls_do_not_wait_while_the_file_is_resized() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::open(Arc::new(crate::OsFiles), &folder.path().join("store"), StoreOptions::default()).unwrap();
+    let expected = store.stats().file_bytes;
+    let _resizing = store.shared.space.lock();
+    assert_eq!((store.file_bytes(), store.needs_checkpoint()), (expected, false));
 }

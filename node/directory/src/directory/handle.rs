@@ -383,6 +383,11 @@ impl Directory {
         self.0.current.load().store.stats()
     }
 
+    /// Returns the size of the store's file. Unlike [`Self::store_stats`], it never blocks.
+    pub fn store_bytes(&self) -> u64 {
+        self.0.current.load().store.file_bytes()
+    }
+
     /// Walks and checks the whole store.
     ///
     /// # Errors
