@@ -137,6 +137,7 @@ const DIRECTIVES: Known = &[
             "sockbufmaxincoming",
             "sockbufmaxincomingauth",
             "maxfilterdepth",
+            "maxdndepth",
             "idletimeout",
             "writetimeout",
             "gentlehup",
