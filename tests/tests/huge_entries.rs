@@ -120,8 +120,11 @@ fn dumps_that_nobody_reads_leave_threads_for_other_work() {
     std::thread::sleep(Duration::from_secs(3));
     node.admin_ok(&["access", "check", "--as", &format!("cn=0,{SUFFIX}"), "--to", SUFFIX]);
     std::thread::scope(|scope| {
-        for dump in dumps {
-            scope.spawn(|| assert!(dump.wait_with_output().expect("its output").status.success()));
+        for mut dump in dumps {
+            scope.spawn(move || {
+                std::io::copy(dump.stdout.as_mut().expect("a pipe"), &mut std::io::sink()).expect("its output");
+                assert!(dump.wait().expect("its status").success());
+            });
         }
     });
 }
