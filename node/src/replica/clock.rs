@@ -43,7 +43,7 @@ fn advances(status: &ClockStatus, ahead_us: u64) -> bool {
 /// until an operator accepts it.
 pub fn blocking_clock_jump(cluster: &Cluster, directory: &Directory, clock: &dyn Clock) -> Option<Duration> {
     let (time_us, status) = (directory.time_us(), cluster.clock());
-    let ahead_us = cluster_time_us(status, clock).saturating_sub(time_us);
+    let ahead_us = cluster_time_us(cluster, clock).saturating_sub(time_us);
     let needs_operator =
         ahead_us > OUTAGE_MAX_US || status.is_some_and(|status| !status.is_off() && !is_plausible(&status, ahead_us));
     (time_us != 0 && ahead_us > CLOCK_JUMP_MAX_US && needs_operator).then_some(Duration::from_micros(ahead_us))
@@ -52,13 +52,19 @@ pub fn blocking_clock_jump(cluster: &Cluster, directory: &Directory, clock: &dyn
 /// Returns how far the directory's time is ahead of the cluster's clocks, if that matters. It
 /// stands still until they reach it.
 pub fn time_ahead(cluster: &Cluster, directory: &Directory, clock: &dyn Clock) -> Option<Duration> {
-    let ahead = Duration::from_micros(directory.time_us().saturating_sub(cluster_time_us(cluster.clock(), clock)));
+    let ahead = Duration::from_micros(directory.time_us().saturating_sub(cluster_time_us(cluster, clock)));
     (ahead > AHEAD_TOLERANCE).then_some(ahead)
 }
 
-/// A node with a wrong clock does not lead, so it uses the time of the other nodes.
-fn cluster_time_us(status: Option<ClockStatus>, clock: &dyn Clock) -> u64 {
-    clock.now_us().saturating_add_signed(status.filter(ClockStatus::is_off).map_or(0, |status| status.median_ahead_us))
+/// Returns the time that a write would get. A node with a wrong clock does not lead, so it uses
+/// the time of the other nodes. In an even split, either side may lead.
+fn cluster_time_us(cluster: &Cluster, clock: &dyn Clock) -> u64 {
+    let ahead_us = cluster.clock().and_then(|status| match status {
+        _ if status.is_off() => Some(status.median_ahead_us),
+        _ if status.agreeing * 2 <= status.voters => cluster.leader_clock_ahead_us(),
+        _ => None,
+    });
+    clock.now_us().saturating_add_signed(ahead_us.unwrap_or(0))
 }
 
 /// Runs until the node stops.

@@ -204,6 +204,12 @@ impl Cluster {
         self.inner.running().and_then(|running| running.clocks.status())
     }
 
+    /// Returns how far the leader's clock is ahead of this node's, if that is known.
+    pub fn leader_clock_ahead_us(&self) -> Option<i64> {
+        let running = self.inner.running()?;
+        running.clocks.ahead_us(crate::metrics::leader_id(&running.metrics())?)
+    }
+
     /// Returns the round-trip time to the farthest voter. It is zero until one has answered, and
     /// at most a second.
     pub fn round_trip(&self) -> Duration {

@@ -130,6 +130,11 @@ impl Clocks {
         self.short_of_room.load(Ordering::Relaxed)
     }
 
+    /// Returns how far the clock of member `id` was ahead of this node's in the latest comparison.
+    pub fn ahead_us(&self, id: u64) -> Option<i64> {
+        self.last.lock().as_ref()?.ahead_us.iter().find(|(known, _)| *known == id).map(|(_, ahead)| *ahead)
+    }
+
     /// Returns whether the clock of member `id` is known to be near the median.
     pub fn is_correct(&self, id: u64) -> bool {
         let last = self.last.lock();

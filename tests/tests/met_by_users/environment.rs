@@ -93,6 +93,24 @@ fn u85_after_forty_idle_days_no_node_is_ready_for_writes_and_logins_are_quick() 
 }
 
 #[test]
+fn of_two_clocks_that_differ_both_are_reported_and_the_leaders_counts() {
+    let mut cluster = loaded(ClusterOptions { nodes: 2, ..ClusterOptions::default() }, &people(1));
+    cluster.equal_dumps();
+    cluster.nodes[1].stop();
+    start_with_shim(&mut cluster.nodes[1], 2 * 3_600);
+    let first = &cluster.nodes[0];
+    eventually(first, |node| text(&node.admin(&["healthcheck"])).contains("behind the others"));
+    for (leader, status) in [("node1", 200), ("node2", 503), ("node1", 200)] {
+        eventually(first, |node| {
+            node.admin(&["leader", "transfer", "--to", leader]);
+            let why = if status == 200 { "" } else { "bindery clock accept" };
+            cluster.nodes.iter().all(|node| answers(node, "/ready?write", status, why))
+        });
+    }
+    Client::admin(cluster.nodes[1].ldap).unwrap().add_person(SUFFIX, "after").unwrap().ok();
+}
+
+#[test]
 fn a_lockout_lasts_as_long_as_the_clock_jump_that_keeps_it_out_of_the_log() {
     let policy = format!(
         "dn: cn=policy,{SUFFIX}\nobjectClass: device\nobjectClass: pwdPolicy\npwdAttribute: userPassword\n\

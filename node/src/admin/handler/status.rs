@@ -87,7 +87,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
         let ahead = health::age_text(ahead);
         status.writes_blocked = true;
         status.trouble = format!(
-            "its clock is {ahead} ahead of the last change, and writes are refused: if the clock is correct, run \"bindery clock accept\""
+            "the leader's clock is {ahead} ahead of the last change, and writes are refused: if the clock is correct, run \"bindery clock accept\""
         );
     }
     if status.trouble.is_empty() && parts.reads.quorum_lost_at().is_some() {
@@ -103,7 +103,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     status.lists_no_member = cluster.members.len() > 1 && !cluster.members.iter().any(|member| is_listed(&member.name));
     status.clock_ahead_us = parts.cluster.clock().map(|clock| -clock.others_ahead_us);
     status.unconfirmed_reads = parts.reads.fallbacks();
-    status.store_bytes = Some(parts.directory.store_stats().file_bytes);
+    status.store_bytes = Some(parts.directory.store_bytes());
     status.resident_bytes = process::resident_bytes();
     status.memory_bytes = Some(parts.config.memory_bytes);
     status.feature_level = FEATURE_LEVEL;
