@@ -46,6 +46,8 @@ impl ArgonHash {
     /// Parses `$argon2id$v=19$m=19456,t=2,p=1$salt$hash`. The version defaults to 16.
     pub fn parse(data: &[u8]) -> Result<Self, Verdict> {
         let text = std::str::from_utf8(data).map_err(|_| Verdict::Malformed)?;
+        // A slapd that is built with libargon2 stores the NUL at the end of its C string.
+        let text = text.trim_end_matches('\0');
         let mut fields = text.strip_prefix('$').ok_or(Verdict::Malformed)?.split('$').peekable();
         let algorithm = match fields.next() {
             Some("argon2id") => Algorithm::Argon2id,

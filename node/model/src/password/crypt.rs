@@ -1,9 +1,9 @@
 //! `{CRYPT}`: the crypt(3) methods, identified by their prefixes.
 
-use sha_crypt::{PasswordVerifier, ShaCrypt};
-use yescrypt::{Mode, Params, Yescrypt};
+use yescrypt::{Mode, Params, PasswordVerifier, Yescrypt};
 
-use super::{MAX_MEMORY_KIB, Verdict};
+use super::crypt_digest::{self, DIGITS};
+use super::{MAX_MEMORY_KIB, Verdict, compare};
 
 /// Applies to a hash without `rounds=`.
 const DEFAULT_SHA_ROUNDS: u32 = 5_000;
@@ -20,9 +20,6 @@ const COSTLY_BCRYPT_COST: u32 = 12;
 const COSTLY_MEMORY_KIB: u32 = 32 << 10;
 /// Longer than the output of any method. SHA-512 with rounds and a full salt takes 124 bytes.
 const MAX_TEXT_BYTES: usize = 256;
-
-/// The base-64 alphabet of crypt(3), in order of value.
-const DIGITS: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
 #[derive(Debug, Clone, Copy)]
 enum Method {
@@ -92,12 +89,28 @@ impl<'a> CryptHash<'a> {
         let matches = match self.method {
             Method::Des => pwhash::unix_crypt::verify(clear, self.text),
             Method::Bsdi => pwhash::bsdi_crypt::verify(clear, self.text),
-            Method::Md5 => pwhash::md5_crypt::verify(clear, self.text),
-            Method::Sha2 { .. } => ShaCrypt::default().verify_password(clear, self.text).is_ok(),
+            Method::Md5 | Method::Sha2 { .. } => return self.verify_digest(clear).unwrap_or(Verdict::Mismatch),
             Method::Bcrypt { .. } => bcrypt::verify(clear, self.text).is_ok_and(|matches| matches),
             Method::Yescrypt { .. } => Yescrypt::default().verify_password(clear, self.text).is_ok(),
         };
         if matches { Verdict::Match } else { Verdict::Mismatch }
+    }
+
+    /// Verifies `$N$[rounds=N$]salt$hash`. Returns `None` if the value has another form.
+    fn verify_digest(&self, clear: &[u8]) -> Option<Verdict> {
+        let (id, mut rest) = self.text[1..].split_once('$')?;
+        if id != "1" && rest.starts_with("rounds=") {
+            rest = rest.split_once('$')?.1;
+        }
+        let (salt, hash) = rest.split_once('$')?;
+        let derived = match self.method {
+            Method::Sha2 { rounds } => {
+                let derive = if id == "5" { crypt_digest::sha256 } else { crypt_digest::sha512 };
+                derive(clear, salt.as_bytes(), sha_crypt::Params::new(rounds).ok()?)
+            }
+            _ => crypt_digest::md5(clear, salt.as_bytes()),
+        };
+        Some(compare(hash.as_bytes(), &derived))
     }
 }
 
@@ -167,7 +180,6 @@ fn digit(byte: u8) -> Option<u32> {
 /// Hashes a password with SHA-512 crypt and its default number of rounds, as slapd does with
 /// `password-crypt-salt-format "$6$%.16s"`.
 pub(super) fn hash_sha512(clear: &[u8], random: [u8; 16]) -> String {
-    const ALPHABET: &[u8; 64] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-    let salt: String = random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 64)])).collect();
+    let salt: String = random.iter().map(|byte| char::from(DIGITS[usize::from(byte % 64)])).collect();
     pwhash::sha512_crypt::hash_with(format!("$6${salt}").as_str(), clear).expect("the salt is from crypt's alphabet")
 }

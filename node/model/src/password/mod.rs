@@ -12,6 +12,7 @@ mod argon;
 mod base64_lenient;
 mod common;
 mod crypt;
+mod crypt_digest;
 mod digest;
 mod pbkdf;
 mod scheme;

@@ -27,6 +27,12 @@ const KNOWN: &[&str] = &[
     "{PBKDF2-SHA512}1000$AAECAwQFBgcICQoLDA0ODw==$y/eRj2FwHgs6A0d8wKheOWOR5PjlKZUVEID5K8lrpY3fVCUnILd/a7SvXHROar5bA9d3J9zVifnM9vYjy0q8ZQ==",
     "{PBKDF2_SHA256}AAAIAAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4fICEiIyQlJicoKSorLC0uLzAxMjM0NTY3ODk6Ozw9Pj9cEJD6APLFEo7qXdxiFnDF29Odug8cwpvo6nrFa+FIJk+Ih0s/Wi8dBdv1MFXq6hrQ/KKdEtsz9lDfk3to00XxWzXzCawQwl5loI/rQST25Bgz147pvNFsLNy3uCIBQdmd6E7BGn320tnoYTjIGFb7W/czvdVFGRgPapPfCHf8U6aMzq7k+2TT9XZ6x4zTJCT+71DyibB9JCArfNqd2rfw3uwzLJkucr6Rr9XnO9EYhSpn9fXIn57JmtgAfJns8Jl0jlTD3v6CKUGeFZWVMxFKWrSzbhWgDRmMHYrCHorOgw149zWXfV9Ek9AdiriUQt18gp9Kj/+2FluFkP7bhjkb",
     "{ARGON2}$argon2id$v=19$m=19456,t=2,p=1$AAECAwQFBgcICQoLDA0ODw$5/W87cqWDElP2gtnTIq/qDSP1zopANxZLonkobS2XWw",
+    "{CRYPT}$1$ab+cd=ef$nvj0UoL/DdpI9P0Mefedj/",
+    "{CRYPT}$1$$ufV4aL5a3IqHNL8A2yK180",
+    "{CRYPT}$5$a_b-c=d$DO/M/D37hFG.dPtasfAsXjyJwEOX1luzpkMAA2nm9i7",
+    "{CRYPT}$5$$PgdNlvRI90PRfZlHh5Wv264gCJGPH98R2A.Qp83CP87",
+    "{CRYPT}$6$my_salt$YboqqAvB1mIncQFOW7SAlUaNlDkZ7asIq40Mi2tIeiqNnQrlU9Ha1bCcK6yvoLJSK7nOklvJJP8Oq6U36cc8v1",
+    "{CRYPT}$6$rounds=1000$$EsrRbW9zuJSevVnyG2oaAECHOstxS0KcrF5kHqpdafoNaCREqHvAciQsk8g2gluddy/39dgaLyHf8ofp9pQuZ.",
     "{ARGON2}$argon2i$v=19$m=1024,t=2,p=1$AAECAwQFBgcICQoLDA0ODw$cxxGGr8edzmQiQM3/SqCeysEEJjSR5T20pnO36vtQjo",
     "{ARGON2}$argon2d$v=19$m=1024,t=2,p=1$AAECAwQFBgcICQoLDA0ODw$A2YrcDvwNHiiaVH30w/v1Tb4jRqFCUmP8rbzZ9bdcHo",
     "{CRYPT}$y$j9T$abcdefgh$yTxXz3ZVYDIZOpMdJiZWr6dgikUfVGDKBzw07PphSx3",
@@ -204,4 +210,10 @@ proptest! {
 fn white_space_does_not_make_a_hash_weak() {
     assert!(!super::is_weak(b"{CRYPT} $6$salt$hash\n"));
     assert!(super::is_weak(b"{CRYPT} $1$salt$hash\n"));
+}
+
+#[test]
+fn an_argon2_hash_as_slapd_stores_it_matches() {
+    let stored = [&hash_argon2id(CLEAR.as_bytes(), SALT16)[..], b"\0"].concat();
+    assert_eq!([CLEAR, "other"].map(|clear| verify(&stored, clear.as_bytes())), [Verdict::Match, Verdict::Mismatch]);
 }
