@@ -12,6 +12,7 @@ use bindery_tests::disk::SmallDisk;
 use bindery_tests::peons;
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ADMIN_DN, SUFFIX};
+use bindery_tests::support::fails;
 
 const IMAGE: &str = "bindery:test";
 
@@ -33,6 +34,15 @@ fn compose_program() -> Result<Vec<&'static str>, String> {
         .ok_or_else(|| "neither \"docker compose\" nor \"docker-compose\" is installed".into())
 }
 
+fn deploy() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy")
+}
+
+fn build_image() {
+    static BUILD: Once = Once::new();
+    BUILD.call_once(|| drop(succeeded(Command::new(deploy().join("image")).arg(IMAGE))));
+}
+
 /// A Compose project in a copy of `deploy/`, as a user would set it up.
 struct Project {
     program: Vec<&'static str>,
@@ -45,9 +55,8 @@ struct Project {
 impl Project {
     /// Builds the image and copies `compose.yaml`, substituting free ports.
     fn new(program: Vec<&'static str>) -> Project {
-        let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
-        static BUILD: Once = Once::new();
-        BUILD.call_once(|| drop(succeeded(Command::new(deploy.join("image")).arg(IMAGE))));
+        let deploy = deploy();
+        build_image();
         let directory = tempfile::Builder::new().prefix("bindery-containers-").tempdir().expect("temporary directory");
         for folder in ["schema", "ldif"] {
             std::fs::create_dir(directory.path().join(folder)).expect("created");
@@ -267,6 +276,22 @@ fn assert_confined(project: &Project) {
             assert!(mount["Name"].as_str().is_none_or(|name| name.starts_with(&project.name)), "{mount}");
         }
     }
+}
+
+/// Fedora and RHEL list modules that crash a static program. The image has none, so a binary that
+/// follows this file finds no host at all.
+#[test]
+fn the_static_binary_loads_no_module_to_look_up_a_host() {
+    if let Err(why) = compose_program() {
+        return eprintln!("SKIPPED: {why}");
+    }
+    build_image();
+    let folder = tempfile::tempdir().expect("temporary directory");
+    let file = folder.path().join("nsswitch.conf");
+    std::fs::write(&file, "hosts: myhostname\n").expect("written");
+    let mount = format!("--volume={}:/etc/nsswitch.conf:ro", file.display());
+    let arguments = ["run", "--rm", "--network=none", &mount, IMAGE, "status", "--endpoint", "localhost:17389"];
+    fails(&Command::new("docker").args(arguments).output().expect("docker runs"), "Connection refused");
 }
 
 /// Three projects with a loopback address each stand for three machines.

@@ -1,12 +1,14 @@
 //! The `memory` setting. A node loads and serves a directory that does not fit in memory, and its
 //! resident size stays below 110 % of the setting.
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::peons;
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, assert_preloadable};
+use bindery_tests::support::{file, patience, single, succeeds};
 
 const MIB: u64 = 1 << 20;
 const MEMORY_MIB: u64 = 128;
@@ -112,4 +114,30 @@ fn search_people(address: std::net::SocketAddr, seed: u64) -> u64 {
         count += 1;
     }
     count
+}
+
+/// Makes a process see 128 cores.
+const MANY_CORES: &str = "
+#include <string.h>
+int sched_getaffinity(int process, size_t bytes, char *set) {
+    memset(set, 0, bytes);
+    memset(set, 0xff, 16);
+    return 0;
+}
+";
+
+/// Debian and RHEL use huge pages unasked. Here, the allocator asks for them for its own tables.
+#[test]
+fn the_smallest_node_fits_on_a_machine_with_many_cores_and_huge_pages() {
+    assert_preloadable();
+    let mut cluster = ProcessCluster::prepare(ClusterOptions { memory: format!("{MEMORY_MIB}MiB"), ..single() });
+    let node = &mut cluster.nodes[0];
+    let mut compile = Command::new("cc");
+    compile.args(["-shared", "-fPIC", "-o", "cores.so", &file(node, "cores.c", MANY_CORES)]);
+    succeeds(&compile.current_dir(&node.directory).output().expect("cc runs"), "");
+    let mut command = Command::new("env");
+    command.args(["LD_PRELOAD=./cores.so", "_RJEM_MALLOC_CONF=metadata_thp:always"]).current_dir(&node.directory);
+    node.start_behind(command);
+    node.wait_ready(Instant::now() + patience());
+    node.assert_peak_within(MEMORY_MIB);
 }
