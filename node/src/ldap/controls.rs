@@ -12,7 +12,9 @@ use bindery_wire::control::session_tracking::SessionTracking;
 use bindery_wire::control::sort::SortRequest;
 use bindery_wire::control::sync::{SyncMode, SyncRequest};
 use bindery_wire::control::virtual_list_view::{VlvRequest, VlvTarget};
-use bindery_wire::control::{Controls, deref, matched_values, proxied_authorization, read_entry, subentries};
+use bindery_wire::control::{
+    Controls, deref, matched_values, proxied_authorization, read_entry, search_options, subentries,
+};
 use bindery_wire::oid::control;
 use bindery_wire::tag::RequestTag::{self, Add, Bind, Compare, Delete, Extended, Modify, ModifyDn, Search};
 use bindery_wire::{Control, DecodeError, Limits, OctetStrings};
@@ -36,6 +38,8 @@ const SUPPORTED: &[(&str, &[RequestTag], u32)] = &[
     (control::PASSWORD_POLICY, ANSWERED, 1),
     (control::ASSERTION, ON_ENTRIES, 1),
     (control::SUBENTRIES, &[Search], 1),
+    (control::DOMAIN_SCOPE, &[Search], 1),
+    (control::SEARCH_OPTIONS, &[Search], 1),
     (control::SYNC_REQUEST, &[Search], 2),
     (control::PERSISTENT_SEARCH, &[Search], 2),
     (control::SORT_REQUEST, &[Search], 1),
@@ -99,6 +103,8 @@ pub struct RareControls {
     /// The attributes to follow, and whether that is critical.
     pub dereference: Option<(Vec<Dereference>, bool)>,
     pub account_usability: bool,
+    /// The client wants no referrals. It may say so with two controls.
+    pub omits_referrals: bool,
     /// Some control is critical that a search cannot honour while it follows changes.
     pub needs_plain_search: bool,
     /// Return the identity after a bind (RFC 3829).
@@ -129,6 +135,13 @@ pub struct Paged {
     pub cookie: Vec<u8>,
 }
 
+/// Returns whether this is a search options control that asks for more than the domain scope.
+fn has_unknown_option(control: &Control<'_>) -> bool {
+    control.oid == control::SEARCH_OPTIONS.as_bytes()
+        && search_options::decode(control.value.unwrap_or_default())
+            .is_ok_and(|flags| flags > search_options::DOMAIN_SCOPE)
+}
+
 fn set(flag: &mut bool) -> bool {
     std::mem::replace(flag, true)
 }
@@ -149,7 +162,8 @@ impl RequestControls {
         for control in controls.iter() {
             let known = SUPPORTED
                 .iter()
-                .find(|(oid, fitting, _)| oid.as_bytes() == control.oid && fitting.contains(&operation));
+                .find(|(oid, fitting, _)| oid.as_bytes() == control.oid && fitting.contains(&operation))
+                .filter(|_| !has_unknown_option(&control));
             let (oid, needed) = match known {
                 Some((oid, _, needed)) => (*oid, *needed),
                 None if control.critical => {
@@ -257,6 +271,11 @@ impl RareControls {
             // Each proxy on the way adds one.
             control::SESSION_TRACKING => {
                 self.track(&SessionTracking::decode(value)?);
+                false
+            }
+            control::DOMAIN_SCOPE => flag(&mut self.omits_referrals).map(|_| false)?,
+            control::SEARCH_OPTIONS => {
+                self.omits_referrals |= search_options::decode(value)? == search_options::DOMAIN_SCOPE;
                 false
             }
             control::TRANSACTION => self.transaction.replace(value.to_vec()).is_some(),

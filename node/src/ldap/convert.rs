@@ -38,7 +38,7 @@ pub fn filter(filter: &wire::Filter<'_>) -> Filter {
         }
         wire::Filter::Approx(a) => Filter::Approx { description: a.attribute.to_vec(), value: a.value.to_vec() },
         wire::Filter::Present(description) => Filter::Present { description: description.to_vec() },
-        wire::Filter::Substrings(substrings) => substring(substrings),
+        wire::Filter::Substrings(substrings) if !substrings.pieces.is_empty() => substring(substrings),
         wire::Filter::Extensible(e) => Filter::Extensible {
             rule: e.matching_rule.map(<[u8]>::to_vec),
             description: e.attribute.map(<[u8]>::to_vec),
@@ -46,8 +46,9 @@ pub fn filter(filter: &wire::Filter<'_>) -> Filter {
             dn_attributes: e.dn_attributes,
         },
         // The CHOICE is extensible, and an unknown filter evaluates to Undefined (RFC 4511
-        // 4.5.1.7). So does a presence filter with an empty description.
-        wire::Filter::Unknown { .. } => Filter::Present { description: Vec::new() },
+        // 4.5.1.7). So does a presence filter with an empty description. JNDI and other libraries
+        // send `(cn=**)` without any piece, which is Undefined in slapd too.
+        wire::Filter::Unknown { .. } | wire::Filter::Substrings(_) => Filter::Present { description: Vec::new() },
     }
 }
 

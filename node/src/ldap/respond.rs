@@ -344,6 +344,11 @@ impl Answer {
     pub fn referral(uris: Vec<Vec<u8>>) -> Answer {
         Answer { referrals: uris, ..Answer::new(ResultCode::REFERRAL, "") }
     }
+
+    /// Takes the place of a referral for a search that wants none.
+    pub fn referral_declined() -> Answer {
+        Answer::new(ResultCode::NO_SUCH_OBJECT, "another server holds this entry, and the search wants no referrals")
+    }
 }
 
 /// Maps a directory error to its result code.

@@ -28,6 +28,9 @@ const TYPE: u8 = context(2);
 const MATCH_VALUE: u8 = context(3);
 const DN_ATTRIBUTES: u8 = context(4);
 
+/// Old versions of go-ldap mark the plain value of a compare as constructed, and slapd accepts it.
+const MISLABELLED_OCTETS: u8 = OCTET_STRING | 0x20;
+
 /// A search filter. A decoded filter is never nested deeper than [`MAX_FILTER_DEPTH`].
 #[derive(Clone, PartialEq, Eq)]
 pub enum Filter<'a> {
@@ -67,7 +70,8 @@ pub struct Assertion<'a> {
     pub value: &'a [u8],
 }
 
-/// SubstringFilter. It has at least one piece. `Initial` can only be first, and `Final` only last.
+/// SubstringFilter. `Initial` can only be first, and `Final` only last. Some clients send no piece
+/// at all, although the RFC asks for one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Substrings<'a> {
     /// Attribute description as sent.
@@ -117,7 +121,12 @@ impl<'a> Assertion<'a> {
 
     /// Reads an AttributeValueAssertion with a SEQUENCE tag, as in a compare request.
     pub(crate) fn read_sequence(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        Self::read(reader.sequence("AttributeValueAssertion")?)
+        let mut reader = reader.sequence("AttributeValueAssertion")?;
+        let attribute = reader.octets("attributeDesc")?;
+        let tag = reader.peek_tag().filter(|tag| *tag == MISLABELLED_OCTETS).unwrap_or(OCTET_STRING);
+        let value = reader.expect(tag, "assertionValue")?.content;
+        reader.skip_unknown("AttributeValueAssertion")?;
+        Ok(Assertion { attribute, value })
     }
 
     /// Appends an AttributeValueAssertion with a SEQUENCE tag.
@@ -152,9 +161,6 @@ impl<'a> Substrings<'a> {
     fn read(mut reader: Reader<'a>, terms_left: &mut Budget) -> Result<Self, DecodeError> {
         let attribute = reader.octets("type")?;
         let pieces = reader.sequence("substrings")?;
-        if pieces.is_empty() {
-            return Err(pieces.fault("substrings", DecodeErrorKind::Empty));
-        }
         let (mut first, mut ended) = (true, false);
         let pieces = List::decode_checked(pieces, usize::MAX, "substrings", |piece| {
             let misplaced = ended || (!first && matches!(piece, Piece::Initial(_)));

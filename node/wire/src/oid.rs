@@ -14,6 +14,10 @@ pub mod control {
     pub const VLV_RESPONSE: &str = "2.16.840.1.113730.3.4.10";
     /// ManageDsaIT (RFC 3296).
     pub const MANAGE_DSA_IT: &str = "2.16.840.1.113730.3.4.2";
+    /// Domain scope (Microsoft).
+    pub const DOMAIN_SCOPE: &str = "1.2.840.113556.1.4.1339";
+    /// Search options (Microsoft).
+    pub const SEARCH_OPTIONS: &str = "1.2.840.113556.1.4.1340";
     /// Subentries (RFC 3672).
     pub const SUBENTRIES: &str = "1.3.6.1.4.1.4203.1.10.1";
     /// Assertion (RFC 4528).

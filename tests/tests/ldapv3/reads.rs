@@ -46,6 +46,25 @@ pub fn manage_dsa_it(site: &mut Site<'_>) {
     site.admin.with(&manage, |client| client.delete(&dn)).ok();
 }
 
+pub fn domain_scope(site: &mut Site<'_>) {
+    let (dn, manage) = (site.dn("far"), [Asked::flag(control::MANAGE_DSA_IT)]);
+    let referral: [(&str, &[&str]); 2] =
+        [("objectClass", &["referral", "extensibleObject"]), ("ref", &["ldap://example.org/o=far"])];
+    site.admin.with(&manage, |client| client.add(&dn, &referral)).ok();
+    let options = |flags: u8| Asked::new(control::SEARCH_OPTIONS, |out| out.extend([0x30, 3, 2, 1, flags]));
+    let all = search(&site.base, "(objectClass=*)");
+    let plain = site.admin.with(&[options(0)], |client| client.search(&all)).ok();
+    assert_eq!(plain.references.len(), 1);
+    let scope = || Asked::flag(control::DOMAIN_SCOPE);
+    for asked in [vec![scope()], vec![options(1)], vec![scope(), options(0)], vec![options(1), scope()]] {
+        let found = site.admin.with(&asked, |client| client.search(&all)).ok();
+        assert_eq!((found.dns(), found.references.len()), (plain.dns(), 0));
+        site.admin.with(&asked, |client| client.search(&entry(&dn))).outcome.is(32);
+    }
+    site.admin.with(&[options(3)], |client| client.search(&all)).outcome.is(12);
+    site.admin.with(&manage, |client| client.delete(&dn)).ok();
+}
+
 pub fn subentries(site: &mut Site<'_>) {
     let (dn, all) = (site.dn("sub"), search(&site.base, "(objectClass=*)"));
     site.admin.add(&dn, &[("objectClass", &["subentry"]), ("subtreeSpecification", &["{}"])]).unwrap().ok();

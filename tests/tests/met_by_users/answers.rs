@@ -2,6 +2,7 @@
 
 use std::process::{Command, Output};
 
+use bindery_model::filter::Filter;
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX};
 use bindery_wire::request::ChangeOperation::{Add, Delete, Replace};
@@ -333,4 +334,27 @@ fn an_assertion_is_about_the_base_after_aliases_and_referrals() {
     assert_eq!([code(&alias, "find", "(sn=u0)"), code(&alias, "find", "(!(sn=u0))")], [0, 122]);
     assert_eq!(code(&alias, "never", "(sn=u0)"), 122);
     assert_eq!([code(&away, "never", "(sn=x)"), code(&format!("cn=x,{away}"), "never", "(sn=x)")], [10, 10]);
+}
+
+#[test]
+fn a_substring_without_pieces_is_undefined_and_spares_the_other_terms() {
+    let cluster = loaded(single(), &people(2));
+    let mut client = admin(&cluster.nodes[0]);
+    let mut found = |filter| client.search(&search(SUFFIX, "(cn=*)").filter(filter)).unwrap().ok().dns();
+    let stars = || Filter::Substrings { description: b"cn".to_vec(), initial: None, any: Vec::new(), last: None };
+    assert!(found(stars()).is_empty() && found(Filter::Not(Box::new(stars()))).is_empty());
+    assert_eq!(found(Filter::Or(vec![stars(), Filter::parse("(uid=u1)").unwrap()])), [dn("u1")]);
+}
+
+#[test]
+fn the_compare_of_old_go_ldap_is_answered() {
+    let cluster = loaded(single(), &people(1));
+    let mut client = admin(&cluster.nodes[0]);
+    let element = |tag: u8, content: &[u8]| [&[tag, content.len() as u8], content].concat();
+    for (id, value, code) in [(7, b"u0", 6), (8, b"u1", 5)] {
+        let assertion = element(0x30, &[element(0x04, b"uid"), element(0x24, value)].concat());
+        let compare = element(0x6E, &[element(0x04, dn("u0").as_bytes()), assertion].concat());
+        client.send_raw(&element(0x30, &[element(0x02, &[id]), compare].concat())).unwrap();
+        client.receive_outcome(id.into()).unwrap().is(code);
+    }
 }

@@ -206,6 +206,15 @@ def referrals(case: Cases) -> None:
         case(f"{name}, delete", write(delete(REMOTE), option, status))
     referral = entry(f"ou=far,{LINKS}", "referral extensibleObject", "ref: ldap://ldap.invalid/")
     case("add", write(referral, "-M"))
+    case.begin("domainScope")
+    search_options = "1.2.840.113556.1.4.1340=::"
+    for name, option in {
+        "alone": "-E !domainScope",
+        "with manageDSAit": "-E !domainScope -M",
+        "as a search option": f"-E !{search_options}{encoded('3003020101')}",
+        "beside an unknown option": f"-E {search_options}{encoded('3003020103')}",
+    }.items():
+        case(name, search(f"{option} -b {LINKS} (objectClass=*) ou"))
 
 
 def deep_filters(case: Cases) -> None:

@@ -42,6 +42,7 @@ pub struct RunningSearch {
     view_taken: Instant,
     /// The response must tell the client that the view may be stale.
     copy_used: bool,
+    omits_referrals: bool,
     page: Option<Page>,
     sorting: Option<Box<Sorting>>,
     usability: Option<Box<Usability>>,
@@ -142,7 +143,9 @@ pub async fn start(
             Box::new(Usability { identity: connection.identity.clone(), now_us: connection.server.accounts.now_us() })
         });
         let (copy_used, view) = (connection.copy_used(controls), Some(view));
-        let search = RunningSearch { query, view, view_taken: now, copy_used, page, sorting, usability };
+        let omits_referrals = rare.omits_referrals;
+        let search =
+            RunningSearch { query, view, view_taken: now, copy_used, omits_referrals, page, sorting, usability };
         return Ok(Started::Search(match last {
             Some(mut place) => {
                 *place = search;
@@ -216,6 +219,9 @@ impl Sliced for RunningSearch {
             }
             Ok(SearchOutcome::SizeLimit) => self.finish(connection, &Answer::size_limit(), None),
             Ok(SearchOutcome::TimeLimit) => self.finish(connection, &Answer::time_limit(), None),
+            Ok(SearchOutcome::Referral { .. }) if self.omits_referrals => {
+                self.finish(connection, &Answer::referral_declined(), None)
+            }
             Ok(SearchOutcome::Referral { uris }) => self.finish(connection, &Answer::referral(uris), None),
             Err(error) => {
                 let answer = advice::for_target(connection, self.query.base.as_bytes(), error.into());
@@ -252,7 +258,9 @@ impl RunningSearch {
             if let Some(page) = &mut self.page {
                 page.note(item);
             }
-            entry_controls::write(output, (message_id, request), item, view, self.usability.as_deref());
+            if !(self.omits_referrals && matches!(item, SearchItem::Reference { .. })) {
+                entry_controls::write(output, (message_id, request), item, view, self.usability.as_deref());
+            }
         });
         let sent = u32::try_from(self.query.cost.entries - before).unwrap_or(u32::MAX);
         if let Some(page) = &mut self.page {

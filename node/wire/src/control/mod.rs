@@ -10,6 +10,7 @@ pub mod password_policy;
 pub mod persistent_search;
 pub mod proxied_authorization;
 pub mod read_entry;
+pub mod search_options;
 pub mod session_tracking;
 pub mod sort;
 pub mod subentries;
