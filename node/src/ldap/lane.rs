@@ -61,9 +61,15 @@ impl Lane {
     }
 
     /// Takes a turn if nobody has to wait for it.
-    pub(super) fn try_turn(&self, client: impl Hash) -> Option<Turn> {
+    fn try_turn(&self, client: impl Hash) -> Option<Turn> {
         let _place = self.places(client).try_acquire_owned().ok()?;
         Some(Turn { _place, _core: self.cores.clone().try_acquire_owned().ok()? })
+    }
+
+    /// Returns whether `held` has a turn. Takes one for it if nobody has to wait.
+    pub(super) fn hold_turn(&self, held: &mut Option<Turn>, client: impl Hash) -> bool {
+        *held = held.take().or_else(|| self.try_turn(client));
+        held.is_some()
     }
 
     /// Tells the running slices that a request has started.

@@ -250,10 +250,7 @@ impl Follower {
         let Follower { query, protocol, stage, position, newcomers, replayed, probed, .. } = self;
         let (full, output, id) = (connection.server.unsent.share(), &mut connection.output, query.message_id);
         let (selection, mut sent, mut read) = (query.selection(), 0, 0);
-        let mut has_turn = || {
-            connection.turn = connection.turn.take().or_else(|| connection.server.lane.try_turn(lane::FOLLOWERS));
-            connection.turn.is_some()
-        };
+        let mut has_turn = || connection.server.lane.hold_turn(&mut connection.turn, lane::FOLLOWERS);
         let halt = view.with_feed(&query.request(&selection), &connection.identity, |feed| {
             while let Some(change) = view.next_parsed_change(*position)? {
                 let (at, record) = (change.at, &change.record);

@@ -137,10 +137,7 @@ impl Query {
         // would hardly make progress.
         let mut first_check = None;
         let client = connection.client();
-        let mut has_turn = || {
-            connection.turn = connection.turn.take().or_else(|| connection.server.lane.try_turn(client));
-            connection.turn.is_some()
-        };
+        let mut has_turn = || connection.server.lane.hold_turn(&mut connection.turn, client);
         let mut check = || {
             let now = Instant::now();
             let since = *first_check.get_or_insert(now);
