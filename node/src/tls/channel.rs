@@ -5,10 +5,12 @@ use std::sync::Arc;
 use bindery_model::dn::{Ava, Dn, Rdn};
 use sha2::{Digest, Sha256, Sha384, Sha512};
 use tokio_rustls::rustls::{CipherSuite, ProtocolVersion, ServerConnection};
+use x509_parser::asn1_rs::Tag;
 use x509_parser::oid_registry::{
     OID_PKCS1_SHA384WITHRSA, OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA384, OID_SIG_ECDSA_WITH_SHA512,
 };
 use x509_parser::parse_x509_certificate;
+use x509_parser::x509::AttributeTypeAndValue;
 
 #[derive(Debug, Clone)]
 pub struct Channel {
@@ -57,12 +59,21 @@ fn subject(certificate: &[u8]) -> Option<Dn> {
     let (_, certificate) = parse_x509_certificate(certificate).ok()?;
     let mut rdns = Vec::new();
     for rdn in certificate.subject().iter_rdn() {
-        let avas = rdn.iter().map(|own| Some(Ava::new(own.attr_type().to_id_string(), own.as_str().ok()?)));
+        let avas = rdn.iter().map(|own| Some(Ava::new(own.attr_type().to_id_string(), text_of(own)?)));
         rdns.push(Rdn::new(avas.collect::<Option<_>>()?).ok()?);
     }
     // A certificate lists the root first.
     rdns.reverse();
     Dn::new(rdns).ok().filter(|dn| !dn.is_root())
+}
+
+/// Older CAs also use two string types that are not UTF-8. OpenSSL reads T61String as Latin-1.
+fn text_of(value: &AttributeTypeAndValue<'_>) -> Option<String> {
+    match value.attr_value().tag() {
+        Tag::T61String => Some(value.as_slice().iter().copied().map(char::from).collect()),
+        Tag::BmpString => String::from_utf16be(value.as_slice()).ok(),
+        _ => value.as_str().ok().map(str::to_owned),
+    }
 }
 
 /// Hashes a certificate with the digest of its signature, but at least SHA-256 (RFC 5929 4.1).

@@ -3,17 +3,17 @@
 use std::io;
 use std::sync::Arc;
 
-use bindery_ctl::tls::{Authorities, KeyPair, TlsError, provider, revocation_lists};
+use bindery_ctl::tls::{KeyPair, TlsError, provider};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring::Ticketer;
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::server::TlsStream;
 
 use super::channel::{self, Channel};
-use super::crl::WithRevocations;
+use super::client_ca::ClientCa;
 use super::explain;
 use super::reload::Reloading;
 use super::validity::Validity;
@@ -73,18 +73,16 @@ fn make(files: &LdapTlsFiles, old: Option<&State>) -> Result<State, TlsError> {
         .map_err(|error| unusable(&error))?;
     let server = match &files.client_ca {
         None => server.with_no_client_auth(),
-        Some(path) => {
-            let verifier = WebPkiClientVerifier::builder_with_provider(Authorities::read(path)?.0, provider());
-            let verifier = if files.client_cert_optional { verifier.allow_unauthenticated() } else { verifier };
-            let verifier = verifier.build().map_err(|error| TlsError::new(path, error))?;
-            let verifier = WithRevocations::new(verifier, &revocation_lists(path)?);
-            server.with_client_cert_verifier(Arc::new(verifier.map_err(|why| TlsError::new(path, why))?))
-        }
+        Some(path) => server.with_client_cert_verifier(Arc::new(ClientCa::read(path, files.client_cert_optional)?)),
     };
     let mut server = server.with_single_cert(pair.chain, pair.key).map_err(|error| unusable(&error))?;
-    // Stateless tickets let clients that reconnect for each login resume their TLS session.
-    server.ticketer = Ticketer::new().map_err(|error| unusable(&error))?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
-    server.send_tls13_tickets = 1;
+    server.send_tls13_tickets = 0;
+    // Stateless tickets let clients that reconnect for each login resume their TLS session. rustls
+    // would copy a client's certificate from each ticket to the next, long after it has expired.
+    if files.client_ca.is_none() {
+        server.ticketer = Ticketer::new().map_err(|error| unusable(&error))?;
+        server.send_tls13_tickets = 1;
+    }
     Ok(State { server: Arc::new(server), validity, certificate_hash })
 }

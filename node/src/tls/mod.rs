@@ -4,13 +4,13 @@
 //! read them again when their files change, which does not affect open connections. `network`
 //! dials other nodes, and `remote` other LDAP servers. `revocation` tracks revoked certificates,
 //! and `severable` closes their connections. `local_user` protects a loopback cluster that runs
-//! without TLS. `validity` judges a certificate, and `crl` bars those of LDAP clients.
+//! without TLS. `validity` judges a certificate, and `client_ca` those of LDAP clients.
 //! `explain` words the errors of handshakes.
 
 mod certificates;
 mod channel;
+mod client_ca;
 mod cluster;
-mod crl;
 pub mod explain;
 mod ldap;
 pub mod local_user;

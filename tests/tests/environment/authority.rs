@@ -46,6 +46,9 @@ fn a_node_that_is_added_later_gets_the_same_authority_and_password() {
     std::fs::remove_file(folder.path().join("password")).unwrap();
 
     fails(&init(&["node2", "--ca", "stikc"]), "stikc has no CA");
+    // Compose does not keep this copy.
+    std::fs::remove_file(folder.path().join("c/ca.crt")).unwrap();
+    fails(&init(&["node1", "--ca", "lost"]), "lost has no CA");
     assert_eq!(read("c/admin/ca.crt"), read("stick/ca.crt"));
 
     succeeds(&init(&["node2", "--ca", "stick"]), "node2: new certificate");
@@ -65,4 +68,33 @@ fn a_kept_certificate_goes_to_the_requested_owner() {
         succeeds(&certs(&[command, &["--owner", &owner.to_string()]].concat()), "node1: kept");
         assert_eq!(std::fs::metadata(folder.path().join("c/node1/tls.key")).unwrap().uid(), owner);
     }
+}
+
+#[test]
+fn a_new_certificate_keeps_the_trust_in_a_second_authority() {
+    let folder = tempfile::tempdir().unwrap();
+    let certs = |arguments: &[&str]| bindery(&["certs"]).args(arguments).current_dir(&folder).output().unwrap();
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    for name in ["old", "new"] {
+        succeeds(&certs(&["init", name, "node1", "node2"]), "new authority");
+    }
+    let both = read("old/ca.crt") + &read("new/ca.crt");
+    std::fs::write(folder.path().join("old/node1/ca.crt"), &both).unwrap();
+    std::fs::write(folder.path().join("old/node2/ca.crt"), read("new/ca.crt")).unwrap();
+    succeeds(&certs(&["renew", "old", "--all"]), "node1/ca.crt: still trusts another CA too");
+    assert_eq!([read("old/node1/ca.crt"), read("old/node2/ca.crt")], [both, read("old/ca.crt")]);
+}
+
+#[test]
+fn an_interrupted_command_is_completed_or_explained() {
+    let folder = tempfile::tempdir().unwrap();
+    let certs = |arguments: &[&str]| bindery(&["certs"]).args(arguments).current_dir(&folder).output().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    succeeds(&certs(&["init", "c", "node1", "node2"]), "new authority");
+    std::fs::copy(path("c/node2/tls.key"), path("c/node1/tls.key")).unwrap();
+    succeeds(&certs(&["renew", "c"]), "node1: new certificate");
+    std::fs::remove_file(path("c/ca.crt")).unwrap();
+    fails(&certs(&["init", "c", "node1"]), "copy it from a node's directory");
+    std::fs::copy(path("c/node1/ca.crt"), path("c/ca.crt")).unwrap();
+    succeeds(&certs(&["init", "c", "node1"]), "node1: kept");
 }

@@ -179,6 +179,92 @@ fn with_own_authority() -> ProcessCluster {
     cluster
 }
 
+/// Logs in at such a node with the certificate NAME.crt, by the `method` of ldapwhoami.
+fn whoami(node: &Node, name: &str, method: &str) -> Output {
+    let mut whoami = Command::new("ldapwhoami");
+    whoami.args([method, "-ZZ", "-H", &node.url()]).current_dir(&node.directory).env("LDAPTLS_CACERT", "root.crt");
+    whoami.env("LDAPTLS_CERT", format!("{name}.crt")).env("LDAPTLS_KEY", format!("{name}.key")).output().unwrap()
+}
+
+#[test]
+fn a_listed_certificate_that_is_no_ca_admits_only_itself() {
+    let cluster = with_own_authority();
+    let node = &cluster.nodes[0];
+    // Java's keytool writes no basic constraints.
+    file(node, "req.conf", "[req]\ndistinguished_name = dn\n[dn]\n");
+    let appliance = issue(node, "appliance", LEAF) + &issue(node, "java", "-config req.conf -addext nsComment=x");
+    for signer in ["appliance", "java"] {
+        issue(node, &format!("by-{signer}"), &format!("{LEAF} -CA {signer}.crt -CAkey {signer}.key"));
+    }
+    issue(node, "usual", &format!("{LEAF} -CA root.crt -CAkey root.key"));
+    let root = std::fs::read_to_string(node.directory.join("root.crt")).unwrap();
+    let connects = |name: &str| whoami(node, name, "-x").status.success();
+    for (content, admits_usual) in [(appliance.clone(), false), (root + &appliance, true)] {
+        file(node, "clients.crt", content);
+        signal(node.pid(), Signal::HUP);
+        eventually(node, |_| connects("appliance") && connects("usual") == admits_usual);
+        assert_eq!(["java", "by-java", "by-appliance"].map(connects), [true, false, false]);
+    }
+}
+
+/// A ticket would outlive the client's certificate.
+#[test]
+fn sessions_resume_only_without_client_ca() {
+    let mut cluster = with_own_authority();
+    let node = &mut cluster.nodes[0];
+    issue(node, "user", &format!("{LEAF} -CA root.crt -CAkey root.key"));
+    let has_ticket = |node: &Node, version: &str| {
+        let options = "-starttls ldap -cert user.crt -key user.key -ign_eof";
+        let mut client = Command::new("openssl");
+        client.args(format!("s_client -connect {} {version} {options}", node.ldap).split(' '));
+        // The node closes the connection after this Unbind, by when it has sent its tickets.
+        let unbind = std::fs::File::open(file(node, "unbind", b"\x30\x05\x02\x01\x02\x42\x00")).unwrap();
+        let printed = text(&client.current_dir(&node.directory).stdin(unbind).output().unwrap());
+        has(&printed, "New, TLSv1");
+        printed.contains("TLS session ticket:")
+    };
+    assert!(!has_ticket(node, "-tls1_2") && !has_ticket(node, "-tls1_3"));
+    node.stop();
+    edit_config(node, |config| config.replace("client_ca", "# client_ca"));
+    node.start();
+    eventually(node, |node| answers(node, "/ready", 200, ""));
+    assert!(has_ticket(node, "-tls1_2") && has_ticket(node, "-tls1_3"));
+}
+
+#[test]
+fn a_subject_in_an_old_string_type_can_log_in() {
+    let cluster = with_own_authority();
+    let node = &cluster.nodes[0];
+    // The masks select T61String and BMPString.
+    for (name, mask) in [("svc_mail", "0x4"), ("svc_web", "0x800")] {
+        file(node, "req.conf", format!("[req]\nstring_mask = MASK:{mask}\ndistinguished_name = dn\n[dn]\n"));
+        issue(node, name, &format!("-config req.conf {LEAF} -CA root.crt -CAkey root.key"));
+        has(&text(&whoami(node, name, "-YEXTERNAL")), &format!("dn:cn={name}"));
+    }
+}
+
+#[test]
+fn keys_from_java_and_signatures_with_sha_512_work_on_every_curve() {
+    let cluster = ProcessCluster::start(ClusterOptions { tls: true, ..single() });
+    let node = &cluster.nodes[0];
+    let trusted = cluster.certificates().join(&node.name).join("ca.crt");
+    let own = std::fs::read_to_string(&trusted).unwrap();
+    let identity = bindery_ctl::tls::certificates(&cluster.certificates().join("admin/tls.crt")).unwrap();
+    let identity = bindery_ctl::tls::Identity::of(&identity[0]).unwrap();
+    for curve in ["P-256", "P-384"] {
+        let new = format!("req -x509 -sha512 -newkey ec -pkeyopt ec_paramgen_curve:{curve} -nodes");
+        let ca = openssl(node, &format!("{new} -subj /CN={curve} -keyout other.key"));
+        file(node, "other.crt", &ca);
+        let leaf = format!("-addext basicConstraints=CA:FALSE -addext subjectAltName=URI:{identity}");
+        let cert = openssl(node, &format!("{new} -subj /CN=x -keyout x.key {leaf} -CA other.crt -CAkey other.key"));
+        file(node, "bare.key", openssl(node, "ec -in x.key -no_public"));
+        let key = openssl(node, "pkcs8 -topk8 -nocrypt -in bare.key");
+        std::fs::write(&trusted, [own.as_bytes(), &ca].concat()).unwrap();
+        signal(node.pid(), Signal::HUP);
+        eventually(node, |node| status(node, own.as_bytes(), &cert, &key).status.success());
+    }
+}
+
 #[test]
 fn a_node_warns_before_the_issuer_of_its_certificate_expires() {
     let cluster = with_own_authority();
@@ -196,12 +282,7 @@ fn a_revocation_list_bars_client_certificates_and_intermediate_authorities() {
     }
     let branch = issue(node, "branch", "-CA root.crt -CAkey root.key");
     file(node, "below.crt", issue(node, "below", &format!("{LEAF} -CA branch.crt -CAkey branch.key")) + &branch);
-    let connects = |name: &str| {
-        let mut whoami = Command::new("ldapwhoami");
-        whoami.args(["-x", "-ZZ", "-H", &node.url()]).current_dir(&node.directory).env("LDAPTLS_CACERT", "root.crt");
-        whoami.env("LDAPTLS_CERT", format!("{name}.crt")).env("LDAPTLS_KEY", format!("{name}.key"));
-        whoami.output().unwrap().status.success()
-    };
+    let connects = |name: &str| whoami(node, name, "-x").status.success();
     assert_eq!(["kept", "lost", "below"].map(connects), [true; 3]);
     file(node, "index", "");
     file(node, "ca.conf", "[ca]\ndefault_ca = own\n[own]\ndatabase = index\ndefault_md = sha256\n");
@@ -220,6 +301,13 @@ fn a_revocation_list_bars_client_certificates_and_intermediate_authorities() {
         reload(&[root, openssl(node, &format!("crl -in root.crl -outform {list_form}"))].concat(), false);
         assert_eq!(["kept", "below"].map(connects), [true, false]);
     }
+    let (root, list) = (openssl(node, "x509 -in root.crt"), openssl(node, "crl -in root.crl -outform DER"));
+    reload(&root, true);
+    let in_utf16: Vec<u8> = b"\xff\xfe".iter().copied().chain(root.iter().flat_map(|byte| [*byte, 0])).collect();
+    reload(&[&in_utf16[..], &list].concat(), false);
+    reload(&[&root, &list[..list.len() - 9]].concat(), false);
+    eventually(node, |node| node.output().contains("in DER is damaged or incomplete"));
+    assert_eq!(["kept", "lost"].map(connects), [true, false]);
 }
 
 #[test]
@@ -249,4 +337,20 @@ fn certs_warns_about_a_foreign_authority_that_expires_first() {
         succeeds(&output, "new certificate");
         assert_eq!(text(&output).contains("days left; renew it"), warns);
     }
+}
+
+#[test]
+fn certs_writes_only_certificates_that_a_node_accepts() {
+    let cluster = ProcessCluster::prepare(single());
+    let node = &cluster.nodes[0];
+    let init = |subject: &str| {
+        let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ca.key";
+        openssl(node, &format!("req -x509 {key} -subj {subject} -days 2000 -out ca.crt"));
+        bindery(&["certs", "init", ".", "node1", "--days", "825"]).current_dir(&node.directory).output().unwrap()
+    };
+    fails(&init("/DC=com/DC=example/CN=ca"), "has no attribute twice");
+    assert!(!node.directory.join("node1").exists());
+    succeeds(&init("/O=Smith&Sons/CN=ca"), "macOS and iOS refuse");
+    let issued = bindery_ctl::tls::certificates(&node.directory.join("node1/tls.crt")).unwrap();
+    assert_eq!(bindery_ctl::tls::Identity::of(&issued[0]).unwrap().cluster, "bindery");
 }

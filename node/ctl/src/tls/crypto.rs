@@ -1,7 +1,9 @@
-//! Selects the cryptography: ring, and the `p521` crate for the one common curve that ring lacks.
+//! Selects the cryptography: ring, and RustCrypto's curves for the common cases that ring lacks.
+//! Those are P-521, SHA-512 with a smaller curve, and private keys without their public point.
 
 use std::sync::{Arc, LazyLock};
 
+use p256::pkcs8::EncodePrivateKey;
 use p521::ecdsa::signature::hazmat::PrehashVerifier;
 use p521::ecdsa::{self, Signature, VerifyingKey};
 use sha2::{Digest, Sha256, Sha384, Sha512};
@@ -22,7 +24,10 @@ static PROVIDER: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| {
     let added: [(SignatureScheme, Verifiers); 3] = [
         (SignatureScheme::ECDSA_NISTP256_SHA256, &[&P521Verifier::Sha256]),
         (SignatureScheme::ECDSA_NISTP384_SHA384, &[&P521Verifier::Sha384]),
-        (SignatureScheme::ECDSA_NISTP521_SHA512, &[&P521Verifier::Sha512]),
+        (
+            SignatureScheme::ECDSA_NISTP521_SHA512,
+            &[&P521Verifier::Sha512, &Sha512Verifier::P384, &Sha512Verifier::P256],
+        ),
     ];
     let (mut all, mut mapping) = (algorithms.all.to_vec(), algorithms.mapping.to_vec());
     for (scheme, verifiers) in added {
@@ -49,10 +54,22 @@ struct Keys;
 impl KeyProvider for Keys {
     fn load_private_key(&self, der: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
         ring::sign::any_supported_type(&der).or_else(|refusal| {
+            if let Some(whole) = with_public_point(der.secret_der()) {
+                return ring::sign::any_supported_type(&whole);
+            }
             let key = p521::SecretKey::from_der(der.secret_der()).map_err(|_| refusal)?;
             Ok(Arc::new(P521Key(key.into())) as Arc<dyn SigningKey>)
         })
     }
+}
+
+/// Encodes a P-256 or P-384 key again. Java omits the optional public point, which ring requires.
+fn with_public_point(der: &[u8]) -> Option<PrivateKeyDer<'static>> {
+    let whole = match p256::SecretKey::from_der(der) {
+        Ok(key) => key.to_pkcs8_der(),
+        Err(_) => p384::SecretKey::from_der(der).ok()?.to_pkcs8_der(),
+    };
+    Some(PrivateKeyDer::Pkcs8(whole.ok()?.as_bytes().to_vec().into()))
 }
 
 #[derive(Debug, Clone)]
@@ -115,5 +132,36 @@ impl SignatureVerificationAlgorithm for P521Verifier {
             Self::Sha384 => alg_id::ECDSA_SHA384,
             Self::Sha512 => alg_id::ECDSA_SHA512,
         }
+    }
+}
+
+/// A CA signs with the digest of its configuration, whatever its curve.
+#[derive(Debug)]
+enum Sha512Verifier {
+    P256,
+    P384,
+}
+
+impl SignatureVerificationAlgorithm for Sha512Verifier {
+    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+        let hash = Sha512::digest(message);
+        let verified = match self {
+            Self::P256 => p256::ecdsa::VerifyingKey::from_sec1_bytes(key)
+                .and_then(|key| key.verify_prehash(&hash, &p256::ecdsa::Signature::from_der(signature)?)),
+            Self::P384 => p384::ecdsa::VerifyingKey::from_sec1_bytes(key)
+                .and_then(|key| key.verify_prehash(&hash, &p384::ecdsa::Signature::from_der(signature)?)),
+        };
+        verified.map_err(|_| InvalidSignature)
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        match self {
+            Self::P256 => alg_id::ECDSA_P256,
+            Self::P384 => alg_id::ECDSA_P384,
+        }
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        alg_id::ECDSA_SHA512
     }
 }

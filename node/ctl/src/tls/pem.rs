@@ -83,6 +83,13 @@ struct Parts<'a> {
     text: Vec<u8>,
     certificates: Vec<&'a [u8]>,
     lists: Vec<&'a [u8]>,
+    /// Something begins like one of them, but is neither.
+    has_damage: bool,
+}
+
+/// Returns whether `bytes` begin with a long SEQUENCE that has another one inside.
+fn begins_signed(bytes: &[u8]) -> bool {
+    matches!(bytes, [SEQUENCE, length @ 0x81..=0x83, rest @ ..] if rest.get(usize::from(length - 0x80)) == Some(&SEQUENCE))
 }
 
 impl Parts<'_> {
@@ -100,9 +107,12 @@ impl Parts<'_> {
             } else if let Ok((after, _)) = CertificateRevocationList::from_der(rest) {
                 (Some(&mut parts.lists), after)
             } else {
+                parts.has_damage |= begins_signed(rest);
                 (None, tail)
             };
-            may_begin = found.is_some() || matches!(byte, b'\n' | b'-');
+            // A file in UTF-16 may end with NUL.
+            let is_blank = *byte == 0 || byte.is_ascii_whitespace();
+            may_begin = found.is_some() || matches!(byte, b'\n' | b'-') || may_begin && is_blank;
             match found {
                 Some(found) => found.push(&rest[..rest.len() - after.len()]),
                 None => parts.text.push(*byte),
@@ -132,7 +142,11 @@ pub(super) fn certificates(content: &[u8]) -> Result<Vec<CertificateDer<'static>
 
 /// Returns the certificate revocation lists in a file, in DER.
 pub(super) fn revocation_lists(content: &[u8]) -> Result<Vec<Vec<u8>>, String> {
-    let Parts { text, lists, .. } = Parts::of(content);
+    let Parts { text, lists, has_damage, .. } = Parts::of(content);
+    // Skipping it would admit every certificate that it revokes.
+    if has_damage {
+        return Err("a revocation list or certificate in DER is damaged or incomplete; copy it again".to_owned());
+    }
     let blocks = blocks(&text)?;
     let in_pem = blocks.iter().filter(|block| block.label == "X509 CRL").map(Block::der);
     lists.into_iter().map(|der| Ok(der.to_vec())).chain(in_pem).collect()

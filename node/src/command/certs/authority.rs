@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use bindery_ctl::output;
-use bindery_ctl::tls::{Authorities, Identity, Role, TlsError};
+use bindery_ctl::tls::{Authorities, Identity, Role, TlsError, valid_name};
 use bindery_raft::{Randomness, SystemRandomness};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -27,6 +27,8 @@ const AUTHORITY_DAYS: u32 = 3650;
 const AUTHORITY_RENEW_BELOW_DAYS: i64 = 730;
 /// By default, the next renewal of a certificate comes too late for a CA with fewer days.
 const FOREIGN_WARN_BELOW_DAYS: i64 = 365;
+/// Apple allows 825 days, even under a private CA, and the backdating counts.
+const APPLE_DAYS_MAX: u32 = 824;
 /// Every client supports this algorithm, and it signs quickly.
 const KEY_ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 /// Certificates are backdated by this much to allow for clock skew.
@@ -131,6 +133,18 @@ fn key_and_expiry(block: &str) -> Option<(Vec<u8>, i64)> {
     Some((parsed.public_key().raw.to_vec(), parsed.validity().not_after.timestamp()))
 }
 
+/// Returns the public keys of the certificates in a PEM text.
+fn public_keys(text: &str) -> Vec<Vec<u8>> {
+    pem_blocks(text).filter_map(key_and_expiry).map(|(key, _)| key).collect()
+}
+
+/// Returns whether the key in `dir` belongs to another certificate, as after an interrupted
+/// renewal. A key that its owner has encrypted, or has hidden from this user, may well be right.
+pub fn has_foreign_key(dir: &Path) -> bool {
+    let key = dir.join("tls.key");
+    bindery_ctl::tls::private_key(&key).is_ok() && bindery_ctl::tls::KeyPair::read(&dir.join("tls.crt"), &key).is_err()
+}
+
 /// Creates a self-signed CA certificate for `cluster`, in PEM format.
 fn ca_certificate(cluster: &str, key: &KeyPair, days: u32) -> Result<String, rcgen::Error> {
     let mut params = CertificateParams::default();
@@ -169,6 +183,8 @@ impl Authority {
         let key = Authority::read_key(dir)?;
         let pem = ca_certificate(&present.cluster, &key, AUTHORITY_DAYS);
         let pem = pem.map_err(|error| format!("{}: {error}", path.display()))?;
+        let others = pem_blocks(&present.pem).skip(1);
+        let pem = others.fold(pem, |pem, other| pem + other + "\n");
         Owner::new(None).write_in(dir, "ca.crt", pem.as_bytes(), false)?;
         output::say(&format!(
             "{}: new certificate for {AUTHORITY_DAYS} days; LDAP clients need it before the old one expires",
@@ -196,7 +212,8 @@ impl Authority {
                 return Err(failed(&"the certificate does not match ca.key"));
             }
             let cluster = parsed.subject().iter_organization().next().and_then(|name| name.as_str().ok());
-            let cluster = cluster.unwrap_or(DEFAULT_CLUSTER).to_owned();
+            // A foreign CA may have the name of a company there.
+            let cluster = cluster.filter(|name| valid_name(name)).unwrap_or(DEFAULT_CLUSTER).to_owned();
             let name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
             let is_own = name == Some(&*common_name(&cluster));
             (cluster, is_own)
@@ -211,7 +228,13 @@ impl Authority {
     /// Opens the CA in `dir`, or creates one for `cluster`.
     pub fn open_or_create(dir: &Path, cluster: Option<&str>) -> Result<Authority, String> {
         let path = dir.join("ca.crt");
-        if dir.join("ca.key").exists() || path.exists() {
+        if dir.join("ca.key").exists() && !path.exists() {
+            return Err(format!(
+                "{} is missing: copy it from a node's directory, or delete ca.key if it has signed nothing yet",
+                path.display()
+            ));
+        }
+        if path.exists() {
             let authority = Authority::open(dir)?;
             return match cluster {
                 Some(cluster) if cluster != authority.cluster => {
@@ -252,12 +275,8 @@ impl Authority {
     /// due for renewal.
     pub fn has_valid_certificate(&self, dir: &Path, names: &Names) -> bool {
         let Ok(present) = show::read(&dir.join("tls.crt")) else { return false };
-        let key = dir.join("tls.key");
-        // A key that its owner has encrypted, or has hidden from this user, may well be right.
-        let is_foreign = bindery_ctl::tls::private_key(&key).is_ok()
-            && bindery_ctl::tls::KeyPair::read(&dir.join("tls.crt"), &key).is_err();
-        key.is_file()
-            && !is_foreign
+        dir.join("tls.key").is_file()
+            && !has_foreign_key(dir)
             && dir.join("ca.crt").is_file()
             && present.identity.as_ref() == Ok(&names.identity)
             && names.dns.iter().all(|name| present.dns.contains(name))
@@ -289,9 +308,39 @@ impl Authority {
         (params.not_before, params.not_after) = (from.into(), until.into());
         let key = KeyPair::generate_for(KEY_ALGORITHM).map_err(failed)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(failed)?;
-        owner.write_in(dir, "ca.crt", self.pem.as_bytes(), false)?;
-        owner.write_in(dir, "tls.key", key.serialize_pem().as_bytes(), true)?;
-        owner.write_in(dir, "tls.crt", certificate.pem().as_bytes(), false)
+        let is_node = names.identity.role == Role::Node;
+        self.authorities.check(std::slice::from_ref(certificate.der()), is_node).map_err(|why| {
+            format!(
+                "{}: nodes would refuse the certificate ({why}); use a CA without name constraints, whose subject \
+                 has no attribute twice, such as DC",
+                dir.display()
+            )
+        })?;
+        if is_node && days > APPLE_DAYS_MAX {
+            output::note(&format!(
+                "warning: {}: macOS and iOS refuse a server's certificate for more than {APPLE_DAYS_MAX} days",
+                dir.display()
+            ));
+        }
+        owner.make_folder(dir)?;
+        self.write_copy(&dir.join("ca.crt"), owner)?;
+        owner.write(&dir.join("tls.key"), key.serialize_pem().as_bytes(), true)?;
+        owner.write(&dir.join("tls.crt"), certificate.pem().as_bytes(), false)?;
+        owner.take_over(dir)
+    }
+
+    /// Makes the file `path` trust this CA. If it does already, the rest of it stays: a revocation
+    /// list, or a second CA while one replaces the other.
+    pub fn write_copy(&self, path: &Path, owner: &Owner) -> Result<(), String> {
+        let present = public_keys(&String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()));
+        let own = public_keys(&self.pem);
+        if !own.iter().all(|key| present.contains(key)) {
+            return owner.write(path, self.pem.as_bytes(), false);
+        }
+        if present.iter().any(|key| !own.contains(key)) {
+            output::say(&format!("{}: still trusts another CA too", path.display()));
+        }
+        self.updated_copy(path).map_or(Ok(()), |updated| owner.write(path, updated.as_bytes(), false))
     }
 }
 

@@ -17,7 +17,7 @@ use clap::{Args, Subcommand};
 
 use super::support::{print_error, run_client};
 use crate::tls::revocation::serial_of;
-use authority::{Authority, Names, RENEW_BELOW_DAYS};
+use authority::{Authority, Names, RENEW_BELOW_DAYS, has_foreign_key};
 use owner::Owner;
 
 /// The administrator that `certs init` provides unless it is told otherwise.
@@ -173,14 +173,7 @@ fn init(args: &InitArgs) -> Result<(), String> {
     let authority_dir = args.signing.ca.as_ref().unwrap_or(&args.dir);
     let adds_admin =
         has_default_admin && authority_dir.join("ca.key").exists() && !args.dir.join(DEFAULT_ADMIN).exists();
-    let known = args.dir.join("ca.crt");
-    if known.exists() && !["ca.crt", "ca.key"].iter().any(|name| authority_dir.join(name).exists()) {
-        return Err(format!(
-            "{} has no CA, but {} shows that there is one: correct --ca, or use a new directory for a new CA",
-            authority_dir.display(),
-            known.display()
-        ));
-    }
+    check_paths(args)?;
     let authority = Authority::open_or_create(authority_dir, args.cluster.as_deref())?;
     for (name, role, hosts) in wanted {
         let identity = Identity { cluster: authority.cluster.clone(), role, name: name.to_owned() };
@@ -193,7 +186,7 @@ fn init(args: &InitArgs) -> Result<(), String> {
         ));
     }
     spread_authority(&authority, &args.dir, &owner)?;
-    let copy = |path: &Path| owner.write(path, authority.pem.as_bytes(), false);
+    let copy = |path: &Path| authority.write_copy(path, &owner);
     if *authority_dir != args.dir {
         copy(&args.dir.join("ca.crt"))?;
     }
@@ -203,6 +196,25 @@ fn init(args: &InitArgs) -> Result<(), String> {
         first_password::distribute(file, &dirs.collect::<Vec<_>>(), &show::directories(&args.dir)?, &owner)?;
     }
     Ok(())
+}
+
+/// Refuses paths with which `init` would replace something that is in use.
+fn check_paths(args: &InitArgs) -> Result<(), String> {
+    if let Some(copy) = args.ca_copy.as_ref().filter(|copy| copy.parent() == Some(Path::new("/dev"))) {
+        return Err(format!("--ca-copy would replace {}; name an ordinary file", copy.display()));
+    }
+    let is_lost = |dir: &&PathBuf| !["ca.crt", "ca.key"].iter().any(|name| dir.join(name).exists());
+    let Some(authority_dir) = args.signing.ca.as_ref().filter(is_lost) else { return Ok(()) };
+    // Compose keeps only the subdirectories.
+    let dirs = [vec![args.dir.clone()], show::directories(&args.dir).unwrap_or_default()].concat();
+    match dirs.iter().map(|dir| dir.join("ca.crt")).find(|known| known.exists()) {
+        None => Ok(()),
+        Some(known) => Err(format!(
+            "{} has no CA, but {} shows that there is one: correct --ca, or use empty directories for a new CA",
+            authority_dir.display(),
+            known.display()
+        )),
+    }
 }
 
 /// Issues a certificate for `identity`, unless it has a suitable one.
@@ -283,7 +295,8 @@ fn renew(args: &RenewArgs) -> Result<(), String> {
     for dir in dirs.into_iter().filter(|dir| args.names.is_empty() || is_named(dir)) {
         let present = show::read(&dir.join("tls.crt"))?;
         let names = Names::of(&present)?;
-        if args.all || is_named(&dir) || present.days_left() < RENEW_BELOW_DAYS || !authority.has_signed(&present) {
+        let is_usable = authority.has_signed(&present) && !has_foreign_key(&dir);
+        if args.all || is_named(&dir) || present.days_left() < RENEW_BELOW_DAYS || !is_usable {
             authority.issue(&dir, &names, args.signing.days, &owner)?;
             output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
         } else {

@@ -1,8 +1,10 @@
 //! Writes files atomically, with the right owner and permissions.
 
 use std::io::Write;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, chown, lchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, chown, fchown, lchown};
 use std::path::Path;
+
+use crate::host::disk::sync_folder;
 
 const SECRET_MODE: u32 = 0o600;
 const PUBLIC_MODE: u32 = 0o644;
@@ -21,12 +23,18 @@ impl Owner {
 
     /// Writes a file in `dir`, creating the directory if necessary.
     pub fn write_in(&self, dir: &Path, name: &str, content: &[u8], secret: bool) -> Result<(), String> {
+        self.make_folder(dir)?;
+        self.write(&dir.join(name), content, secret)
+    }
+
+    /// Creates `dir` if necessary, and gives it to the requested user.
+    pub fn make_folder(&self, dir: &Path) -> Result<(), String> {
         let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
         std::fs::create_dir_all(dir).map_err(failed)?;
         if let Some(uid) = self.asked.filter(|_| self.root) {
             chown(dir, Some(uid), Some(uid)).map_err(failed)?;
         }
-        self.write(&dir.join(name), content, secret)
+        Ok(())
     }
 
     /// Gives a certificate's directory and files to the requested user.
@@ -48,7 +56,11 @@ impl Owner {
         let making = Path::new(&making);
         self.write_new(making, content, secret)
             .and_then(|()| std::fs::rename(making, path))
-            .map_err(|error| format!("{}: {error}", path.display()))
+            .map_err(|error| format!("{}: {error}", path.display()))?;
+        // A power failure must not keep a certificate but lose the CA's key. Some folders that are
+        // shared with a container cannot be synced.
+        let _ = sync_folder(folder_of(path));
+        Ok(())
     }
 
     fn write_new(&self, path: &Path, content: &[u8], secret: bool) -> std::io::Result<()> {
@@ -60,10 +72,14 @@ impl Owner {
         let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
         file.write_all(content)?;
         if self.root {
-            let dir =
-                std::fs::metadata(path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?;
-            chown(path, Some(dir.uid()), Some(dir.gid()))?;
+            let dir = std::fs::metadata(folder_of(path))?;
+            // The folder's owner could have replaced `path` with a link by now.
+            fchown(&file, Some(dir.uid()), Some(dir.gid()))?;
         }
         file.sync_all()
     }
+}
+
+fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
