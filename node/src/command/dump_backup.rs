@@ -85,9 +85,9 @@ pub(super) fn open(backup: &Path) -> Result<(Scratch, Directory), AnyError> {
     Ok((scratch, directory))
 }
 
-/// Updates the references that the backup has caught halfway, as the leader of a restored cluster
+/// Updates the references that a copy has caught halfway, as the leader of a restored cluster
 /// would. Stops early if that takes an index that is still being built.
-fn finish_repairs(directory: &Directory) -> Result<(), AnyError> {
+pub(super) fn finish_repairs(directory: &Directory) -> Result<(), AnyError> {
     loop {
         let view = directory.view();
         let Some(command) = upkeep::prepare(&view).filter(|_| view.unfinished_repairs() > 0) else { return Ok(()) };

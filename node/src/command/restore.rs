@@ -81,6 +81,16 @@ fn restore(file: &Path, config: &Config) -> Result<u64, AnyError> {
     let data = &config.data;
     let _lock = lock::data_directory(data)?;
     if restore_was_interrupted(data).map_err(failed(data))? {
+        // A restore writes no log, so somebody has put a node's data back.
+        if data.join("raft/log").try_exists().map_err(failed(data))? {
+            return Err(format!(
+                "{} holds the data of a node, and restore never overwrites data: delete {} to start that node, or use \
+                 an empty directory",
+                data.display(),
+                restore_marker(data).display()
+            )
+            .into());
+        }
         clear(data).map_err(failed(data))?;
     }
     if let Some(used) = first_used(data).map_err(failed(data))? {

@@ -92,6 +92,8 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
         output::note(&format!("warning: any writes after log index {index} are missing: {why}"));
     }
     check(&directory, backup.as_ref().map(|(_, backup)| backup))?;
+    // Damage can prevent this. The warnings then say that references are old.
+    let _ = dump_backup::finish_repairs(&directory);
     output::warn(&admin::export_warnings(&directory.view(), None));
     let (mut writer, mut counts) = (Writer::new(BufWriter::new(&mut sink)), Counts::default());
     let backup = backup.as_ref().map(|(_, directory)| directory.view());
@@ -111,7 +113,7 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
         grouped(incomplete),
         grouped(lost)
     ));
-    Ok(gap.is_none() && old + incomplete + lost == 0)
+    Ok(gap.is_none() && old + incomplete + lost == 0 && directory.view().unfinished_repairs() == 0)
 }
 
 /// Refuses an export that would do harm if it were mirrored into the restored backup.

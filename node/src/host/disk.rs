@@ -15,10 +15,23 @@ pub fn contents(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     paths.filter(|path| !path.as_ref().is_ok_and(|path| path.ends_with("lost+found"))).collect()
 }
 
-/// Returns whether a file system is mounted at `path`. Kernels before 5.8 do not tell.
+/// Returns whether a file system is mounted at `path`.
 pub fn is_mount_point(path: &Path) -> bool {
-    rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
-        .is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+    match rustix::fs::statx(CWD, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty()) {
+        Ok(status) if status.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT) => {
+            status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT)
+        }
+        // Kernels before 5.8 do not tell.
+        _ => is_listed_as_mount(path),
+    }
+}
+
+fn is_listed_as_mount(path: &Path) -> bool {
+    let (Ok(real), Ok(table)) = (path.canonicalize(), std::fs::read("/proc/self/mountinfo")) else { return false };
+    let escaped = ['\\', ' ', '\t', '\n'].into_iter().fold(real.to_string_lossy().into_owned(), |text, special| {
+        text.replace(special, &format!("\\{:03o}", u32::from(special)))
+    });
+    !path.is_symlink() && String::from_utf8_lossy(&table).lines().any(|line| line.split(' ').nth(4) == Some(&escaped))
 }
 
 /// The free space and total size of a file system.
@@ -78,6 +91,15 @@ pub fn taken_bytes(folder: &Path) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_table_of_mounts_agrees_with_a_newer_kernel() {
+        let folder = tempfile::tempdir().unwrap();
+        let link = folder.path().join("link");
+        std::os::unix::fs::symlink("/proc", &link).unwrap();
+        let paths = [Path::new("/proc"), folder.path(), &link, &folder.path().join("missing")];
+        assert_eq!([paths.map(is_listed_as_mount), paths.map(is_mount_point)], [[true, false, false, false]; 2]);
+    }
 
     #[test]
     fn files_in_folders_are_counted() {

@@ -1,8 +1,8 @@
 //! Groups and references match the model on every node, whatever happens to the cluster.
 
 use bindery_tests::count::scaled;
-use bindery_tests::process::{SUFFIX, stop_equal};
-use bindery_tests::support::{TOP, bindery, found, loaded, single, text};
+use bindery_tests::process::{ProcessCluster, SUFFIX, stop_equal};
+use bindery_tests::support::{TOP, bindery, found, loaded, single, succeeds, text};
 
 use crate::driver::Driver;
 use crate::support::{admin, join_others, restore};
@@ -53,6 +53,16 @@ fn exports_and_settings_do_not_cut_a_large_rename_in_half() {
     during_rename("b", "c", &["backup", &backup]);
     let from_backup = bindery(&["dump", "--from", &backup]).output().unwrap();
     assert_eq!((listed(&text(&from_backup), "c"), &*from_backup.stderr), (20_000, &[][..]));
+
+    // A restored node that has never run has the same unfinished work as one that was killed.
+    let unused = ProcessCluster::prepare(single());
+    let offline = |arguments: &[&str]| {
+        bindery(arguments).arg("--config").arg(unused.nodes[0].directory.join("bindery.toml")).output().unwrap()
+    };
+    let salvaged = unused.path().join("salvaged.ldif").display().to_string();
+    succeeds(&offline(&["restore", &backup]), "restored log index");
+    succeeds(&offline(&["salvage", "-o", &salvaged]), "0 lost");
+    assert_eq!(listed(&std::fs::read_to_string(salvaged).unwrap(), "c"), 20_000);
 
     during_rename("c", "d", &["config", "set", "references.attributes", "off"]);
     assert_eq!(listed(&node.admin_ok(&["dump"]), "d"), 20_000);

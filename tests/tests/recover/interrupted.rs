@@ -4,9 +4,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
+use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
-use bindery_tests::process::{Node, ProcessCluster};
-use bindery_tests::support::{copy, fails, file, has, patience, people, succeeds, text, wait_until};
+use bindery_tests::process::{Node, ProcessCluster, SUFFIX};
+use bindery_tests::support::{
+    copy, eventually, fails, file, found, has, loaded, patience, people, succeeds, text, wait_until,
+};
 use bindery_tests::trace::{self, failing, names, traceable};
 
 use crate::{IN_LOG, IN_STORE, RECOVER, behind, emptied, refusal, run, serves, small, survivor};
@@ -95,6 +98,7 @@ fn an_interrupted_restore_serves_nothing_and_can_be_repeated() {
             let is_marked = node.data().join("restoring").exists();
             if is_marked {
                 has(&refusal(node), "run \"bindery restore\" again");
+                assert!(!node.admin(&["check"]).status.success());
             }
             if is_marked || !node.data().join("store").exists() {
                 succeeds(&run(node, &["restore", &backup]), "restored log index");
@@ -102,6 +106,22 @@ fn an_interrupted_restore_serves_nothing_and_can_be_repeated() {
             serves(cluster, IN_STORE);
         });
     }
+}
+
+#[test]
+fn a_repeated_restore_spares_the_data_that_was_put_back() {
+    let mut cluster = loaded(small(), &people(IN_STORE));
+    let node = &mut cluster.nodes[0];
+    let backup = node.directory.join("backup").display().to_string();
+    node.admin_ok(&["backup", &backup]);
+    Client::admin(node.ldap).unwrap().add_person(SUFFIX, "later").unwrap().ok();
+    node.stop();
+    let marker = node.data().join("restoring");
+    fs::write(&marker, "").unwrap();
+    fails(&run(node, &["restore", &backup]), "holds the data of a node");
+    fs::remove_file(marker).unwrap();
+    node.start();
+    eventually(node, |node| found(node, "(uid=later)") == Some(1));
 }
 
 /// The old cluster may yet return, and never commit what this node has in its log.
