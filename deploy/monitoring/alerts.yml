@@ -10,7 +10,8 @@ groups:
           summary: "{{ $labels.instance }} is unreachable"
           description: "The cluster keeps working while a majority of the voters is up."
       - alert: BinderyNoLeader
-        expr: max(bindery_raft_leader_known) == 0
+        # If all nodes are down, there is no series.
+        expr: (max(bindery_raft_leader_known) or vector(0)) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -76,7 +77,8 @@ groups:
           summary: "{{ $labels.instance }} serves reads from its last applied state"
           description: "The node cannot reach a quorum, so its data may be stale."
       - alert: BinderyLagging
-        expr: scalar(max(bindery_raft_commit_index)) - bindery_raft_applied_index > 10000
+        # Prometheus scrapes the nodes at different moments, and the writes in between are no lag.
+        expr: scalar(max(bindery_raft_commit_index offset 1m)) - bindery_raft_applied_index > 10000
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -33,6 +33,19 @@ tests:
             exp_annotations:
               summary: "The cluster has no leader and cannot accept writes"
               description: "No majority of the voters can reach each other, or a rebooted node is waiting for one that is down. Reads return the last applied state."
+  - name: BinderyNoLeader while all nodes are down
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_leader_known{instance="a"}', values: "1x10 stale"}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: BinderyNoLeader, exp_alerts: []}
+      - eval_time: 13m
+        alertname: BinderyNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "The cluster has no leader and cannot accept writes"
+              description: "No majority of the voters can reach each other, or a rebooted node is waiting for one that is down. Reads return the last applied state."
   - name: BinderyOldClusterRuns
     interval: 1m
     input_series:
@@ -137,13 +150,20 @@ tests:
       - {series: 'bindery_raft_applied_index{instance="b"}', values: "1000x30"}
     alert_rule_test:
       - {eval_time: 4m, alertname: BinderyLagging, exp_alerts: []}
-      - eval_time: 6m
+      - eval_time: 7m
         alertname: BinderyLagging
         exp_alerts:
           - exp_labels: {severity: warning, instance: b}
             exp_annotations:
               summary: "b is 2499000 log entries behind"
               description: "The node applies writes more slowly than the cluster commits them. Check its disk and CPU."
+  - name: BinderyLagging at 5,000 writes per second, if b is scraped 10 s before a
+    interval: 1m
+    input_series:
+      - {series: 'bindery_raft_commit_index{instance="a"}', values: "50000+300000x30"}
+      - {series: 'bindery_raft_applied_index{instance="b"}', values: "0+300000x30"}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: BinderyLagging, exp_alerts: []}
   - name: BinderyDiskFilling
     interval: 1m
     input_series:

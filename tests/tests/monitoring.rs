@@ -11,6 +11,7 @@ use bindery_tests::client::{Client, search};
 use bindery_tests::http::get;
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::support::{eventually, loaded, metric, people, single};
 use serde_json::Value;
 
 /// The time allowed for Prometheus to collect enough samples for rates.
@@ -162,6 +163,10 @@ fn every_panel_has_data_and_every_rule_has_metrics() {
     let dashboard = std::fs::read_to_string(monitoring().join("dashboard.json")).expect("dashboard");
     let dashboard: Value = serde_json::from_str(&dashboard).expect("JSON");
     let panels = dashboard["panels"].as_array().expect("panels");
+    // Otherwise a figure outlives its series, and a dead node still shows as the leader.
+    for panel in panels.iter().filter(|panel| panel["type"] == "stat") {
+        assert_eq!(panel["targets"][0]["instant"], true, "{}", panel["title"]);
+    }
     let mut waiting: Vec<(String, String)> = panels
         .iter()
         .flat_map(|panel| panel["targets"].as_array().into_iter().flatten().map(move |target| (panel, target)))
@@ -186,4 +191,13 @@ fn every_panel_has_data_and_every_rule_has_metrics() {
         assert!(Instant::now() < end, "panels without data: {waiting:#?}");
         std::thread::sleep(Duration::from_millis(500));
     }
+}
+
+/// Otherwise `BinderyCheckpointOverdue` blames the disk of a node that merely applies nothing.
+#[test]
+fn a_checkpoint_leaves_nothing_to_replay() {
+    let cluster = loaded(ClusterOptions { extra: "[raft]\ncheckpoint_s = 1\n".to_owned(), ..single() }, &people(1));
+    let node = &cluster.nodes[0];
+    Client::admin(node.ldap).expect("the node serves").add_person(SUFFIX, "late").expect("answered").ok();
+    eventually(node, |node| metric(node, "bindery_checkpoint_behind_entries") == 0.0);
 }

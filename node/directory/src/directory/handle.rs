@@ -330,6 +330,12 @@ impl Directory {
         }
     }
 
+    /// Returns the log index of the *newer* checkpoint, after which a restart replays the log.
+    pub fn checkpointed_index(&self) -> u64 {
+        let (_, newer) = self.0.current.load_full().store.checkpoint_labels();
+        newer.as_deref().and_then(LogPosition::parse).map_or(0, |position| position.index)
+    }
+
     /// Makes the newest version durable. May run concurrently with readers and apply.
     ///
     /// # Errors

@@ -116,7 +116,7 @@ impl Sources {
         text.gauge("bindery_checkpoint_age_seconds", "Time since the last checkpoint or startup.", age);
         let took = checkpoints.took.map(|took| took.as_secs_f64());
         text.known("bindery_checkpoint_duration_seconds", "Duration of the last checkpoint.", took);
-        let behind = status.applied.map(|applied| applied.index.saturating_sub(status.durable.unwrap_or(0)));
+        let behind = status.applied.map(|applied| applied.index.saturating_sub(self.directory.checkpointed_index()));
         let help = "Log entries that would be replayed after a crash.";
         text.known("bindery_checkpoint_behind_entries", help, behind);
     }
