@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use bindery_ctl::{AdminCommand, EXIT_DONE};
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::command::bench::{self, BenchArgs};
 use crate::command::certs::{self, CertsArgs};
@@ -55,6 +55,18 @@ enum Command {
         #[arg(value_enum)]
         shell: bindery_ctl::Shell,
     },
+}
+
+/// Parses the command line, or exits with a message.
+pub fn parse() -> Cli {
+    let mut command = without_empty_variables(Cli::command());
+    Cli::from_arg_matches_mut(&mut command.get_matches_mut()).unwrap_or_else(|error| error.format(&mut command).exit())
+}
+
+/// Makes an empty variable count as unset, because Compose files cannot unset variables.
+fn without_empty_variables(command: clap::Command) -> clap::Command {
+    let is_empty = |arg: &clap::Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|value| value.is_empty());
+    command.mut_args(|arg| if is_empty(&arg) { arg.env(None) } else { arg }).mut_subcommands(without_empty_variables)
 }
 
 /// Runs the command and returns its exit status.

@@ -33,9 +33,7 @@ mod tls;
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 /// Parses the command line and runs the subcommand.
 pub fn main() -> ExitCode {
-    cli::main(cli::Cli::parse())
+    cli::main(cli::parse())
 }

@@ -249,7 +249,7 @@ fn a_conflict_stops_the_load_and_prints_how_to_resume() {
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(stderr.contains(last) && stderr.contains("exists"), "{stderr}");
     let command = stderr.lines().find_map(|line| line.trim().strip_prefix("bindery load ")).expect("a resume hint");
-    assert_eq!(command, format!("--existing skip {}", text(&file)));
+    assert_eq!(command, format!("--existing skip {} --data {}", text(&file), text(&node.data())));
     node.admin_ok(&["load", "--existing", "skip", text(&file)]);
     let dump = node.admin_ok(&["dump"]);
     assert_eq!(entries(&dump), PRESENT + 11 + count);

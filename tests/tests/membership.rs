@@ -88,6 +88,7 @@ fn nodes_are_added_promoted_replaced_and_removed_by_one_command_each() {
     // The command is idempotent.
     cluster.nodes[0].admin_ok(&["member", "replace", "node2", "node5", &address]);
     fails(&cluster.nodes[0].admin(&["member", "replace", "nod3", "node5", &address]), "nod3 is not a member");
+    fails(&cluster.nodes[0].admin(&["member", "remove", "node2"]), "node2 cannot join by itself");
 
     // The leader can be removed too.
     let leader = cluster.leader();

@@ -218,6 +218,8 @@ pub(crate) struct Dialer {
     timeout: Duration,
     /// One line for each target that has failed.
     failures: String,
+    /// A node has said why it is unavailable. A later target's closed connection must not hide it.
+    has_reason: bool,
 }
 
 impl Connection {
@@ -316,6 +318,7 @@ impl Connection {
                 return Err(error.naming_silent(&self.target, &status));
             }
             self.dialer.failures.push_str(&format!("\n  {}: {error}", self.target));
+            self.dialer.has_reason = true;
             earlier = Some(error);
             *self = std::mem::take(&mut self.dialer).connect().await?;
         }
@@ -355,6 +358,23 @@ impl Dialer {
 impl ConnectArgs {
     fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout.unwrap_or(DEFAULT_TIMEOUT_S))
+    }
+
+    /// Returns the options that select the same cluster again, each after a space, for a shell.
+    pub(crate) fn quoted(&self) -> String {
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let options = [
+            ("data", path(&self.data)),
+            ("endpoint", Some(self.endpoint.join(",")).filter(|list| !list.is_empty())),
+            ("user", self.user.clone()),
+            ("password-file", path(&self.password_file)),
+            ("ca", path(&self.ca)),
+            ("cert", path(&self.cert)),
+            ("key", path(&self.key)),
+        ];
+        let given =
+            options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", output::shell_word(&value?))));
+        given.chain(self.send_clear_password.then(|| " --send-clear-password".to_owned())).collect()
     }
 
     fn credentials(&self) -> Result<Credentials, CtlError> {
@@ -425,7 +445,7 @@ impl ConnectArgs {
             tls: self.tls()?,
             send_clear_password: self.send_clear_password,
             timeout: self.timeout(),
-            failures: String::new(),
+            ..Dialer::default()
         })
     }
 }
@@ -492,6 +512,9 @@ async fn dial_clear(endpoint: Endpoint, address: &str, dialer: &Dialer) -> Resul
     }
     if guards_password && speaks_tls(address).await {
         return Err("the password was not sent, because this node uses TLS: add --ca FILE".to_owned());
+    }
+    if dialer.has_reason && !guards_password && speaks_tls(address).await {
+        return Err("this node uses TLS, which needs --ca FILE".to_owned());
     }
     let connector = tower::service_fn(move |_| {
         let addresses = addresses.clone();

@@ -9,7 +9,7 @@ use bindery_directory::command::{ChangeKind, Command, FeatureRaise, Operation, S
 use bindery_directory::index::IndexTypes;
 use bindery_directory::op::account::prepare_unlock;
 use bindery_directory::op::{clock_accept, configure, index_change, modify};
-use bindery_directory::{Identity, ReadLevel, ReadView, generalized_time};
+use bindery_directory::{Identity, ReadLevel, ReadView, Settings, generalized_time};
 use bindery_model::dn::Dn;
 use bindery_model::password::{MAX_CLEAR_BYTES, MIN_LENGTH_ADVISED, is_common};
 use bindery_proto::admin::{
@@ -119,6 +119,26 @@ impl AdminService {
         Ok(())
     }
 
+    /// Changes the settings from `before`. Takes back a new unique attribute if a client has
+    /// written a duplicate meanwhile.
+    async fn write_settings(&self, client: &str, commands: Vec<Command>, before: Arc<Settings>) -> Result<(), Status> {
+        let count = commands.len();
+        // Even a part of the changes can have made an attribute unique.
+        let written = self.write_all(client, commands).await;
+        let view = self.shared.parts.reads.latest();
+        if let Some((command, why)) = self.blocking(move || Ok(configure::revert_if_duplicates(&view, &before))).await?
+        {
+            tracing::warn!("the setting unique is taken back: {why}");
+            let reverted = self.write_for(client, command).await;
+            reverted.map_err(|status| {
+                Status::unknown(format!("{}\nunique may be set despite this: {why}", status.message()))
+            })?;
+            written?;
+            return Err(convert::of_step(convert::of_refusal(why), count.saturating_sub(1), count));
+        }
+        written
+    }
+
     /// Runs slow work on a blocking thread.
     async fn blocking<T: Send + 'static>(
         &self,
@@ -199,8 +219,11 @@ impl admin_server::Admin for AdminService {
         let request = audit::about(request, |RevokeRequest { names, serials, undo }| {
             format!("{}{}", if *undo { "undo " } else { "" }, [&names[..], serials].concat().join(", "))
         });
-        self.read().await?;
-        revoke::revoke(&self.shared, request).await.map(Response::new)
+        self.answer(async |view| {
+            drop(view);
+            revoke::revoke(&self.shared, request).await
+        })
+        .await
     }
 
     async fn accept_clock(&self, _: Request<AcceptClockRequest>) -> Result<Response<AcceptClockReply>, Status> {
@@ -378,19 +401,10 @@ impl admin_server::Admin for AdminService {
         let before = view.settings().clone();
         let (commands, warnings) = self.blocking(move || config::prepare(&view, request)).await?;
         let count = commands.len();
-        // Even a part of the changes can have made an attribute unique.
-        let written = self.write_all(&client, commands).await;
-        let view = self.shared.parts.reads.latest();
-        if let Some((command, why)) = self.blocking(move || Ok(configure::revert_if_duplicates(&view, &before))).await?
-        {
-            let reverted = self.write_for(&client, command).await;
-            reverted.map_err(|status| {
-                Status::unknown(format!("{}\nunique may be set despite this: {why}", status.message()))
-            })?;
-            written?;
-            return Err(convert::of_step(convert::of_refusal(why), count.saturating_sub(1), count));
-        }
-        written?;
+        // A caller that leaves, or times out, must not cancel the check that follows the writes.
+        let service = AdminService::new(self.shared.clone());
+        let written = tokio::spawn(async move { service.write_settings(&client, commands, before).await });
+        written.await.map_err(|_| Status::unknown("this node is stopping"))??;
         Ok(Response::new(ChangeConfigReply { changed: u32::try_from(count).unwrap_or(u32::MAX), warnings }))
     }
 

@@ -6,17 +6,17 @@ pub const GIB: u64 = 1 << 30;
 pub const TIB: u64 = 1 << 40;
 
 /// Parses a size such as `134217728`, `64KiB`, `128 MiB` or `1GiB`. The short forms `128M` and
-/// `1G` are binary too. Returns `None` for invalid text and on overflow.
+/// `1Gi` are binary too. Returns `None` for invalid text and on overflow.
 pub fn parse_bytes(text: &str) -> Option<u64> {
     let text = text.trim();
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
     let factor = match unit.trim_start().to_ascii_lowercase().as_str() {
         "" | "b" => 1,
-        "k" | "kib" => KIB,
-        "m" | "mib" => MIB,
-        "g" | "gib" => GIB,
-        "t" | "tib" => TIB,
+        "k" | "ki" | "kib" => KIB,
+        "m" | "mi" | "mib" => MIB,
+        "g" | "gi" | "gib" => GIB,
+        "t" | "ti" | "tib" => TIB,
         _ => return None,
     };
     number.parse::<u64>().ok()?.checked_mul(factor)
@@ -50,6 +50,7 @@ mod tests {
             ("128MiB", Some(128 * MIB)),
             (" 128 MiB ", Some(128 * MIB)),
             ("1g", Some(GIB)),
+            ("512Mi", Some(512 * MIB)),
             ("64k", Some(64 * KIB)),
             ("2TiB", Some(2 * TIB)),
             ("128MB", None),

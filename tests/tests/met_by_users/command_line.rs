@@ -1,10 +1,14 @@
 //! What the administration commands print, and how they end.
 
 use std::fs::File;
+use std::io::Write;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
-use bindery_tests::process::{ADMIN_DN, ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
 use bindery_wire::request::ChangeOperation;
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::support::*;
@@ -243,4 +247,50 @@ fn adding_a_viewer_warns_about_an_administrator_that_nobody_asked_for() {
     };
     assert!(!warns("usual", &[]) && !warns("usual", &["--viewer", "grafana"]));
     assert!(!warns("named", &["--admin", "alice"]) && warns("named", &["--viewer", "grafana"]));
+}
+
+/// Without a flag, a command goes on from the socket to an address, for which it has no CA.
+#[test]
+fn a_port_with_tls_does_not_hide_why_the_socket_refused() {
+    let mut cluster = loaded(ClusterOptions { tls: true, ..ClusterOptions::default() }, &people(1));
+    cluster.equal_dumps();
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    let node = &cluster.nodes[0];
+    eventually(node, |node| answers(node, "/ready?write", 503, ""));
+    let run = |arguments: &[&str]| {
+        bindery(arguments).env("BINDERY_DATA", node.data()).env("BINDERY_ENDPOINTS", node.grpc.to_string()).output()
+    };
+    fails(&run(&["dump"]).unwrap(), "use --local");
+    let refused = run(&["config", "set", "reads.level", "local"]).unwrap();
+    fails(&refused, "not applied");
+    assert!(!text(&refused).contains("outcome unknown"), "{refused:?}");
+}
+
+#[test]
+fn top_can_be_quit_while_its_node_is_frozen() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let screen = file(node, "screen", "");
+    let top = format!("stty rows 40 cols 120; '{}' top --data '{}'", binary().display(), node.data().display());
+    let mut terminal = Command::new("script");
+    terminal.args(["-qec", &top, "/dev/null"]).stdin(Stdio::piped()).stdout(File::create(&screen).unwrap());
+    let mut terminal = match terminal.spawn() {
+        Ok(terminal) => terminal,
+        Err(why) => return println!("SKIPPED: script: {why}"),
+    };
+    wait_until("top has drawn", || String::from_utf8_lossy(&std::fs::read(&screen).unwrap()).contains(&node.name));
+    signal(node.pid(), Signal::STOP);
+    std::thread::sleep(Duration::from_secs(2));
+    terminal.stdin.as_mut().unwrap().write_all(b"q").unwrap();
+    wait_within(Duration::from_secs(15), "top ends", || terminal.try_wait().unwrap().is_some());
+    assert!(terminal.wait().unwrap().success());
+}
+
+#[test]
+fn an_empty_variable_counts_as_unset() {
+    let cluster = ProcessCluster::start(single());
+    let names = ["USER", "PASSWORD_FILE", "CA", "CERT", "KEY", "TIMEOUT", "CLEAR_PASSWORD"];
+    let mut list = bindery(&["member", "list", "--data"]);
+    list.arg(cluster.nodes[0].data()).envs(names.map(|name| (format!("BINDERY_{name}"), "")));
+    succeeds(&list.output().unwrap(), &cluster.nodes[0].name);
 }

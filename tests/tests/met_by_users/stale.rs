@@ -28,19 +28,30 @@ fn can_write(node: &Node, uid: &str) -> bool {
 
 #[test]
 fn a_command_warns_if_the_node_cannot_confirm_its_answer() {
-    let mut cluster = loaded(ClusterOptions::default(), &people(1));
     let account = dn("u0");
-    let commands = [&["account", "show", &account][..], &["config", "export"], &["access", "show"], &["history"]];
-    eventually(&cluster.nodes[0], |node| !text(&node.admin(commands[0])).contains("warning"));
-    cluster.nodes[0].admin_ok(&["config", "set", "reads.prefer_max_age", "1"]);
-    cluster.equal_dumps();
-    cluster.nodes[1..].iter_mut().for_each(Node::kill);
-    let node = &cluster.nodes[0];
-    eventually(node, |node| found(node, "(uid=u0)").is_none() && answers(node, "/ready", 503, ""));
-    for command in commands {
-        let output = node.admin(command);
-        assert!(output.status.success());
-        assert_eq!(String::from_utf8_lossy(&output.stderr).matches("may be old").count(), 1, "{command:?}");
+    let commands: [&[&str]; _] = [
+        &["account", "show", &account],
+        &["config", "export"],
+        &["access", "show"],
+        &["history"],
+        &["certs", "revoke"],
+    ];
+    for refuses_clients in [false, true] {
+        let mut cluster = loaded(ClusterOptions::default(), &people(1));
+        eventually(&cluster.nodes[0], |node| !text(&node.admin(commands[0])).contains("warning"));
+        if refuses_clients {
+            cluster.nodes[0].admin_ok(&["config", "set", "reads.prefer_max_age", "1"]);
+        }
+        cluster.equal_dumps();
+        cluster.nodes[1..].iter_mut().for_each(Node::kill);
+        let node = &cluster.nodes[0];
+        eventually(node, |node| answers(node, "/ready?write", 503, ""));
+        eventually(node, |node| found(node, "(uid=u0)").is_none() == refuses_clients);
+        for command in commands {
+            let output = node.admin(command);
+            assert!(output.status.success());
+            assert_eq!(String::from_utf8_lossy(&output.stderr).matches("may be old").count(), 1, "{command:?}");
+        }
     }
 }
 

@@ -93,6 +93,11 @@ pub async fn remove(shared: &Shared, name: &str) -> Result<MemberReply, Status> 
         ChangeError::NoLeader { .. } if bars => {
             convert::of_later_step(&convert::of_change(error), &format!("{name} can no longer rejoin by itself"))
         }
+        ChangeError::Refused { .. } if bars && find(cluster, name).is_none() => {
+            let refusal = convert::of_change(error);
+            let barred = format!("{name} cannot join by itself from now on, only with \"bindery member add\"");
+            Status::new(refusal.code(), format!("{}\n{barred}", refusal.message()))
+        }
         error => convert::of_change(error),
     })?;
     Ok(MemberReply { id, ..MemberReply::default() })

@@ -13,7 +13,7 @@ use bindery_proto::admin::{
 use bindery_raft::{Network, Peer, ProposeError};
 use futures_util::future::join_all;
 use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::status;
 use crate::admin::convert;
@@ -37,7 +37,7 @@ const ATTEMPTS_MAX: u32 = 3;
 
 /// Checks the pages of all members, and compares their contents.
 pub async fn verify(shared: &Shared, repair: bool) -> Result<VerifyReply, Status> {
-    let mut pages = all_pages(shared).await;
+    let (mut pages, unchecked) = all_pages(shared).await;
     // A damaged node repairs itself as long as a healthy one exists, so wait for that.
     let deadline = Instant::now() + REBUILD_TIMEOUT;
     while repair
@@ -68,6 +68,7 @@ pub async fn verify(shared: &Shared, repair: bool) -> Result<VerifyReply, Status
             ..Default::default()
         });
     }
+    mark_unchecked(&mut reply.replicas, &unchecked);
     reply.replicas.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(reply)
 }
@@ -84,21 +85,41 @@ pub async fn own_pages(shared: &Shared) -> Result<Option<String>, Status> {
     reading?.await.map_err(|_| Status::unavailable("this node is stopping"))
 }
 
-/// Checks the pages of every member and returns any damage by node name. Omits unreachable
-/// members, which [`verify_contents`] reports.
-async fn all_pages(shared: &Shared) -> BTreeMap<String, Option<String>> {
+/// Checks the pages of every member. Returns any damage by node name, and for the other members
+/// why their check has failed.
+async fn all_pages(shared: &Shared) -> (BTreeMap<String, Option<String>>, BTreeMap<String, Status>) {
     let status = shared.parts.cluster.status();
-    let asked = status.members.iter().map(|member| async {
-        let damage = if Some(member.id) == status.node_id {
-            own_pages(shared).await.ok()?
-        } else {
-            let mut client = PeerClient::new(shared.parts.network.connect(&member.address).ok()?);
-            let reply = tokio::time::timeout(REBUILD_TIMEOUT, client.verify_pages(VerifyPagesRequest {})).await;
-            Some(reply.ok()?.ok()?.into_inner().damage).filter(|damage| !damage.is_empty())
-        };
-        Some((member.name.clone(), damage))
+    let asked = status.members.iter().map(async |member| match Some(member.id) == status.node_id {
+        true => own_pages(shared).await,
+        false => pages_at(shared, &member.address).await,
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    let (mut checked, mut unchecked) = (BTreeMap::new(), BTreeMap::new());
+    for (member, damage) in status.members.iter().zip(join_all(asked).await) {
+        match damage {
+            Ok(damage) => drop(checked.insert(member.name.clone(), damage)),
+            Err(why) => drop(unchecked.insert(member.name.clone(), why)),
+        }
+    }
+    (checked, unchecked)
+}
+
+async fn pages_at(shared: &Shared, address: &str) -> Result<Option<String>, Status> {
+    let channel = shared.parts.network.connect(address).map_err(|error| Status::unavailable(error.to_string()))?;
+    let mut client = PeerClient::new(channel);
+    let reply = tokio::time::timeout(REBUILD_TIMEOUT, client.verify_pages(VerifyPagesRequest {})).await;
+    let damage = reply.map_err(|_| Status::deadline_exceeded("it did not finish"))??.into_inner().damage;
+    Ok(Some(damage).filter(|damage| !damage.is_empty()))
+}
+
+/// Withdraws the verdict on members that missed the page check, but answered the comparison. Their
+/// recorded digests do not show damage. The first release has no page check.
+fn mark_unchecked(replicas: &mut [ReplicaContent], unchecked: &BTreeMap<String, Status>) {
+    for replica in replicas.iter_mut().filter(|replica| replica.state() == ReplicaState::Same) {
+        if let Some(why) = unchecked.get(&replica.name).filter(|why| why.code() != Code::Unimplemented) {
+            replica.set_state(ReplicaState::Silent);
+            replica.trouble = format!("its pages were not checked ({}); run the command again", why.message());
+        }
+    }
 }
 
 /// Compares all members at the same log index. With `repair`, rebuilds those that differ.
@@ -200,4 +221,19 @@ fn reply(shared: &Shared, index: u64, replicas: &[Replica]) -> VerifyReply {
         }
     };
     VerifyReply { index, replicas: replicas.iter().map(content).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ReplicaState::{Differs, Same, Silent};
+
+    #[test]
+    fn a_member_that_missed_the_page_check_is_not_called_the_same() {
+        let mut replicas = [("checked", Same), ("away", Same), ("old", Same), ("wrong", Differs)]
+            .map(|(name, state)| ReplicaContent { name: name.into(), state: state.into(), ..Default::default() });
+        let unchecked = [("away", Code::Unavailable), ("old", Code::Unimplemented), ("wrong", Code::Unavailable)];
+        mark_unchecked(&mut replicas, &unchecked.map(|(name, code)| (name.into(), Status::new(code, ""))).into());
+        assert_eq!(replicas.map(|replica| replica.state()), [Same, Silent, Same, Differs]);
+    }
 }

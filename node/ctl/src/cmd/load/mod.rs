@@ -109,8 +109,7 @@ impl LoadOptions {
 impl LoadArgs {
     /// Returns the command line that resumes this load.
     fn resume_command(&self) -> String {
-        let existing = if self.existing == ExistingArg::Replace { "replace" } else { "skip" };
-        let mut command = format!("bindery load --existing {existing}");
+        let mut command = format!("bindery load {}", resume_option(&self.begin()));
         if let Some(base) = &self.base {
             command.push_str(&format!(" --base {}", output::shell_word(base)));
         }
@@ -122,7 +121,7 @@ impl LoadArgs {
             Some(ClearPasswordsArg::Hash) => command.push_str(" --clear-passwords hash"),
             Some(ClearPasswordsArg::Refuse) => command.push_str(" --clear-passwords refuse"),
         }
-        format!("{command} {}", self.file.display())
+        format!("{command} {}{}", output::shell_word(&self.file.to_string_lossy()), self.connect.quoted())
     }
 
     fn begin(&self) -> LoadBegin {
@@ -179,7 +178,7 @@ pub async fn load(
     report.begin(total_bytes);
     let mut connection = connect.connect().await?;
     let (requests, stream) = mpsc::channel(CHUNKS_AHEAD);
-    let resume = resume_option(&options.begin);
+    let resume = (!options.begin.dry_run).then(|| resume_option(&options.begin));
     let is_limited = options.begin.clear_passwords() == ClearPasswords::Unspecified;
     // The stream stays open until a read error has been seen, so that the user gets the cause.
     let mut reading = tokio::task::spawn_blocking(move || (input::send(input, options.begin, &requests), requests));
@@ -192,6 +191,7 @@ pub async fn load(
         Ok(Err(status)) if status.message().ends_with(" its options") => {
             return Err(CtlError::Refused("this node is too old for --mirror and --base; upgrade it".to_owned()));
         }
+        Ok(Err(status)) if resume.is_none() => return Err(interrupted(&status, resume)),
         Ok(Err(status)) => return Err(CtlError::of_change(&status)),
         Err(_) => return Err(timed_out(connection.timeout, resume)),
     };
@@ -213,9 +213,7 @@ pub async fn load(
         let message = match next {
             Err(_) => return Err(timed_out(connection.timeout, resume)),
             Ok(Err(status)) => return Err(interrupted(&status, resume)),
-            Ok(Ok(None)) => {
-                return Err(CtlError::Unknown("outcome unknown: the node ended the load without a summary".into()));
-            }
+            Ok(Ok(None)) => return Err(cut_off("the node ended the load without a summary", resume)),
             Ok(Ok(Some(reply))) => reply.message,
         };
         match message {
@@ -257,21 +255,26 @@ fn resume_option(begin: &LoadBegin) -> &'static str {
     }
 }
 
-fn interrupted(status: &tonic::Status, resume: &str) -> CtlError {
+fn interrupted(status: &tonic::Status, resume: Option<&str>) -> CtlError {
     match CtlError::of_change(status) {
         // Only the transport gives an error a source. The node's own errors say what to do.
         CtlError::Unknown(why) if std::error::Error::source(status).is_some() => {
-            CtlError::Unknown(format!("{why}\nthe node is gone; load again with {resume} to resume"))
+            cut_off(&format!("{}\nthe node is gone", why.trim_start_matches("outcome unknown: ")), resume)
         }
         error => error,
     }
 }
 
-fn timed_out(timeout: Duration, resume: &str) -> CtlError {
-    CtlError::Unknown(format!(
-        "outcome unknown: the node did not reply for {} s\nload again with {resume} to resume",
-        timeout.as_secs()
-    ))
+fn timed_out(timeout: Duration, resume: Option<&str>) -> CtlError {
+    cut_off(&format!("the node did not reply for {} s", timeout.as_secs()), resume)
+}
+
+/// Reports a load that has lost its node. A dry run has no option to `resume` with.
+fn cut_off(why: &str, resume: Option<&str>) -> CtlError {
+    match resume {
+        Some(option) => CtlError::Unknown(format!("outcome unknown: {why}; load again with {option} to resume")),
+        None => CtlError::Unreachable(format!("{why}; nothing was changed")),
+    }
 }
 
 /// Explains why the load failed and what the user can do.
@@ -303,4 +306,16 @@ fn failure(summary: &LoadSummary, args: &LoadArgs) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dry_run_that_loses_its_node_has_changed_nothing() {
+        let told = |resume| timed_out(Duration::from_secs(30), resume).to_string();
+        assert_eq!(told(None), "the node did not reply for 30 s; nothing was changed");
+        assert!(told(Some("--mirror")).starts_with("outcome unknown: ") && told(Some("--mirror")).contains("--mirror"));
+    }
 }

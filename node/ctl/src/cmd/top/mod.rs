@@ -74,20 +74,19 @@ async fn watch(
     let mut left = args.count;
     while left != Some(0) && !output::reader_has_left() {
         left = left.map(|left| left - 1);
-        if screen {
-            if wait_for_quit_key(before.1 + interval).await? {
-                return Ok(());
-            }
-        } else {
+        let next = async {
             tokio::time::sleep_until((before.1 + interval).into()).await;
-        }
-        let now = match poll_status(&mut connection).await {
-            Ok(now) => now,
-            // The node may be down. Any other node can report on the whole cluster.
-            Err(_) => {
-                connection = args.connect.connect().await?;
-                poll_status(&mut connection).await?
+            if let Ok(now) = poll_status(&mut connection).await {
+                return Ok(now);
             }
+            // The node may be down. Any other node can report on the whole cluster.
+            connection = args.connect.connect().await?;
+            poll_status(&mut connection).await
+        };
+        // On the screen, Ctrl-C is only a key. It must work while a node keeps us waiting.
+        let now = tokio::select! {
+            now = next => now?,
+            pressed = wait_for_quit_key(), if screen => return pressed,
         };
         let sample = sample::between(&before.0, &now.0, now.1 - before.1);
         let total: f64 = sample.operations.iter().map(|operation| operation.per_s).sum();
@@ -106,13 +105,13 @@ async fn poll_status(connection: &mut Connection) -> Result<(StatusReply, Instan
     Ok((reply, Instant::now()))
 }
 
-/// Waits until `deadline`. Returns true as soon as the user presses q, Esc or Ctrl-C.
-async fn wait_for_quit_key(deadline: Instant) -> Result<bool, CtlError> {
+/// Waits until the user presses q, Esc or Ctrl-C.
+async fn wait_for_quit_key() -> Result<(), CtlError> {
     let failed = |error: std::io::Error| CtlError::Local(format!("cannot read the keyboard: {error}"));
-    while Instant::now() < deadline {
+    loop {
         // Do not block here, because the runtime must keep serving the connection.
         if !event::poll(Duration::ZERO).map_err(failed)? {
-            tokio::time::sleep(KEY_POLL_INTERVAL.min(deadline.saturating_duration_since(Instant::now()))).await;
+            tokio::time::sleep(KEY_POLL_INTERVAL).await;
             continue;
         }
         if let Event::Key(key) = event::read().map_err(failed)?
@@ -120,11 +119,10 @@ async fn wait_for_quit_key(deadline: Instant) -> Result<bool, CtlError> {
         {
             let interrupt = key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL);
             if interrupt || matches!(key.code, KeyCode::Char('q') | KeyCode::Esc) {
-                return Ok(true);
+                return Ok(());
             }
         }
     }
-    Ok(false)
 }
 
 /// Prints the operations and the nodes as plain tables, for redirected output.
