@@ -103,7 +103,7 @@ services:
       - certs4:/certs/node4
       - certs5:/certs/node5
       - certs-backup:/certs/backup
-      - .:/deploy
+      - .:/deploy:z
       - unused:/var/lib/bindery:ro
 
   node1:
@@ -117,8 +117,8 @@ services:
     volumes:
       - data1:/var/lib/bindery
       - certs1:/certs:ro
-      - ./schema:/schema:ro
-      - ./ldif:/ldif:ro
+      - ./schema:/schema:ro,z
+      - ./ldif:/ldif:ro,z
 
   node2:
     <<: *node
@@ -131,8 +131,8 @@ services:
     volumes:
       - data2:/var/lib/bindery
       - certs2:/certs:ro
-      - ./schema:/schema:ro
-      - ./ldif:/ldif:ro
+      - ./schema:/schema:ro,z
+      - ./ldif:/ldif:ro,z
 
   node3:
     <<: *node
@@ -145,8 +145,8 @@ services:
     volumes:
       - data3:/var/lib/bindery
       - certs3:/certs:ro
-      - ./schema:/schema:ro
-      - ./ldif:/ldif:ro
+      - ./schema:/schema:ro,z
+      - ./ldif:/ldif:ro,z
 
   node4:
     <<: *node
@@ -161,8 +161,8 @@ services:
     volumes:
       - data4:/var/lib/bindery
       - certs4:/certs:ro
-      - ./schema:/schema:ro
-      - ./ldif:/ldif:ro
+      - ./schema:/schema:ro,z
+      - ./ldif:/ldif:ro,z
 
   node5:
     <<: *node
@@ -177,8 +177,8 @@ services:
     volumes:
       - data5:/var/lib/bindery
       - certs5:/certs:ro
-      - ./schema:/schema:ro
-      - ./ldif:/ldif:ro
+      - ./schema:/schema:ro,z
+      - ./ldif:/ldif:ro,z
 
   lb:
     <<: *confined
@@ -189,7 +189,7 @@ services:
       - "${BINDERY_PUBLISH:-0.0.0.0}:389:1389"
       - "${BINDERY_PUBLISH:-0.0.0.0}:636:1636"
     volumes:
-      - ./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
+      - ./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro,z
 
   backup:
     <<: *node
@@ -215,7 +215,7 @@ services:
     ports:
       - "127.0.0.1:9090:9090"
     volumes:
-      - ./monitoring:/etc/prometheus:ro
+      - ./monitoring:/etc/prometheus:ro,z
       - prometheus:/prometheus
 
   grafana:
@@ -233,9 +233,9 @@ services:
     ports:
       - "127.0.0.1:3000:3000"
     volumes:
-      - ./monitoring/grafana/datasource.yaml:/etc/grafana/provisioning/datasources/bindery.yaml:ro
-      - ./monitoring/grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/bindery.yaml:ro
-      - ./monitoring/dashboard.json:/dashboards/bindery.json:ro
+      - ./monitoring/grafana/datasource.yaml:/etc/grafana/provisioning/datasources/bindery.yaml:ro,z
+      - ./monitoring/grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/bindery.yaml:ro,z
+      - ./monitoring/dashboard.json:/dashboards/bindery.json:ro,z
 
 volumes:
   # Stays empty. Without it, Docker creates an anonymous data volume for each container that runs

@@ -50,7 +50,7 @@ services:
       BINDERY_BOOTSTRAP__ADMIN_PASSWORD_FILE: /certs/admin-password
     volumes:
       - data:/var/lib/bindery
-      - ./certs:/certs:ro
+      - ./certs:/certs:ro,z
 
 volumes:
   data:

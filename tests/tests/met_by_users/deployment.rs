@@ -75,6 +75,12 @@ fn an_upgrade_stops_if_a_restarted_node_serves_reads_but_is_cut_off() {
 }
 
 #[test]
+fn an_upgrade_fails_if_the_last_node_comes_back_cut_off() {
+    let cut_off = r#"*"node5 /bindery status -o"*) if grep -q 'deps node5' calls; then echo '"leader": null'; fi;;"#;
+    fails(&with_scripted_docker("upgrade", &format!("{FIVE_MEMBERS} {cut_off}")).0, "node5 lacks a leader");
+}
+
+#[test]
 fn a_failed_upgrade_keeps_the_daily_backups() {
     let (output, calls, _) = with_scripted_docker("upgrade", &format!("{FIVE_MEMBERS} *\"-T certs\") return 1;;"));
     assert!(!output.status.success() && calls.ends_with("-T certs\n"), "{calls}");
