@@ -182,7 +182,7 @@ class Node(Server):
         self.name, self.data = folder.name, folder / "data"
         self.grpc, self.http = (f"127.0.0.1:{port}" for port in ports[2:])
 
-    def start(self, program: Path, peers: list[Node]) -> None:
+    def start(self, program: Path, peers: list[Node], settings: dict[str, object]) -> None:
         certificates = self.site.authority.folder
         keys = {
             "id": self.name,
@@ -196,11 +196,10 @@ class Node(Server):
             "grpc.listen": self.grpc,
             "http.listen": self.http,
             "cluster.peers": [f"{peer.name}={peer.grpc}" for peer in peers],
-            # A busy machine must not cause an election.
-            "raft.election_ms": [1000, 2000],
             "bootstrap.suffix": self.site.suffix,
             "bootstrap.admin_dn": self.site.admin,
             "bootstrap.admin_password": self.site.password,
+            **settings,
         }
         path = self.folder / "bindery.toml"
         path.touch(0o600)
@@ -227,9 +226,11 @@ class Cluster:
         self.program = program
         self.nodes = [Node(folder / f"node{n + 1}", site, ports[n::3]) for n in range(3)]
 
-    def start(self) -> None:
+    def start(self, default_timeouts: bool = False) -> None:
+        """Unless told otherwise, keeps a busy machine from causing an election."""
+        settings: dict[str, object] = {} if default_timeouts else {"raft.election_ms": [1000, 2000]}
         for node in self.nodes:
-            node.start(self.program, self.nodes)
+            node.start(self.program, self.nodes, settings)
         for node in self.nodes:
             node.wait()
         leader = self.admin("leader", "show").strip()
