@@ -82,7 +82,7 @@ async fn prepare(
     bytes: &[u8],
     vacated: &mut Vec<Option<Vacated>>,
 ) -> Option<(Vec<u8>, Pending)> {
-    let message = RequestMessage::decode(bytes, &Limits::DEFAULT).ok().filter(|message| message.id != 0)?;
+    let message = RequestMessage::decode(bytes, &Limits::DEFAULT).ok()?;
     let update = match &message.request {
         Request::Add(request) => Update::Add(request),
         Request::Delete(request) => Update::Delete(request),

@@ -66,12 +66,8 @@ pub async fn serve(connection: &mut Connection, bytes: &[u8], stream: Option<&Tr
             return Step::Disconnect;
         }
     };
+    // RFC 4511 4.1.1.1 keeps zero for notifications, but Monit's check uses it, and slapd answers.
     let id = message.id;
-    if id == 0 {
-        // RFC 4511 4.1.1.1: zero is for unsolicited notifications.
-        respond::disconnect(&mut connection.output, respond::Disconnect::MessageIdZero);
-        return Step::Disconnect;
-    }
     if let Request::Bind(_) = &message.request {
         connection.forget_identity();
     }

@@ -509,18 +509,15 @@ pub enum Disconnect {
     Frame(FrameError),
     /// A message is too malformed to get a response of its own.
     Message(MessageError),
-    /// A request with message id 0.
-    MessageIdZero,
 }
 
 /// Appends a Notice of Disconnection (RFC 4511 4.4.1).
 pub fn disconnect(out: &mut Vec<u8>, why: Disconnect) {
-    let (code, diagnostic) = match why {
-        Disconnect::Frame(error) => (ResultCode::PROTOCOL_ERROR, error.to_string()),
-        Disconnect::Message(error) => (ResultCode::PROTOCOL_ERROR, error.to_string()),
-        Disconnect::MessageIdZero => (ResultCode::PROTOCOL_ERROR, "message id 0 is not for requests".to_owned()),
+    let diagnostic = match why {
+        Disconnect::Frame(error) => error.to_string(),
+        Disconnect::Message(error) => error.to_string(),
     };
-    response::write_notice_of_disconnection(out, code, &diagnostic);
+    response::write_notice_of_disconnection(out, ResultCode::PROTOCOL_ERROR, &diagnostic);
 }
 
 /// Responds to a message that could not be decoded. Returns `false`, after appending a Notice of

@@ -41,7 +41,8 @@ impl<'a> PasswordModifyRequest<'a> {
             let user = reader.optional_octets(USER_IDENTITY, "userIdentity")?;
             let old_password = reader.optional_octets(OLD_PASSWORD, "oldPasswd")?;
             let new_password = reader.optional_octets(NEW_PASSWORD, "newPasswd")?;
-            reader.skip_unknown("PasswdModifyRequestValue")?;
+            // Skipping a misplaced userIdentity would change the caller's own password.
+            reader.finish("PasswdModifyRequestValue")?;
             Ok(PasswordModifyRequest { user, old_password, new_password })
         })
     }

@@ -361,6 +361,9 @@ fn rfc2696_and_others_in_bytes() {
     assert!(control.expect_no_value().is_err());
     assert!(Control::new("1.2").required_value().is_err());
     assert_eq!(extended::decode_cancel(b"\x30\x03\x02\x01\x05"), Ok(5));
+    for misplaced in [b"\x30\x08\x82\x03new\x80\x01u", b"\x30\x08\x04\x01u\x82\x03new"] {
+        assert!(extended::PasswordModifyRequest::decode(Some(misplaced)).is_err());
+    }
     let change = extended::PasswordModifyRequest::decode(Some(b"\x30\x08\x80\x01u\x82\x03new")).unwrap();
     assert_eq!((change.user, change.old_password, change.new_password), (Some(&b"u"[..]), None, Some(&b"new"[..])));
 }

@@ -358,3 +358,14 @@ fn the_compare_of_old_go_ldap_is_answered() {
         client.receive_outcome(id.into()).unwrap().is(code);
     }
 }
+
+#[test]
+fn the_check_of_monit_is_answered_although_its_message_id_is_0() {
+    let cluster = loaded(single(), &people(1));
+    let mut client = Client::connect(cluster.nodes[0].ldap).unwrap();
+    client.send_raw(b"\x30\x0c\x02\x01\x00\x60\x07\x02\x01\x03\x04\x00\x80\x00").unwrap();
+    assert_eq!(client.receive().unwrap(), b"\x30\x0c\x02\x01\x00\x61\x07\x0a\x01\x00\x04\x00\x04\x00");
+    client.bind(ADMIN_DN, ADMIN_PASSWORD).unwrap().ok();
+    client.send_raw(b"\x30\x06\x02\x01\x00\x50\x01\x00").unwrap();
+    assert_eq!(count(&mut client, "(uid=u0)"), 1);
+}
