@@ -83,6 +83,7 @@ fn a_new_certificate_keeps_the_trust_in_a_second_authority() {
     std::fs::write(folder.path().join("old/node2/ca.crt"), read("new/ca.crt")).unwrap();
     succeeds(&certs(&["renew", "old", "--all"]), "node1/ca.crt: still trusts another CA too");
     assert_eq!([read("old/node1/ca.crt"), read("old/node2/ca.crt")], [both, read("old/ca.crt")]);
+    succeeds(&certs(&["renew", "old", "--ca", "new"]), "node1: this replaces a certificate of another CA");
 }
 
 #[test]

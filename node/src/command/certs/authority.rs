@@ -322,6 +322,13 @@ impl Authority {
                 dir.display()
             ));
         }
+        if show::read(&dir.join("tls.crt")).is_ok_and(|present| !self.has_signed(&present)) {
+            output::note(&format!(
+                "warning: {}: this replaces a certificate of another CA; if that is your new CA, run the command \
+                 again with --ca and its directory",
+                dir.display()
+            ));
+        }
         owner.make_folder(dir)?;
         self.write_copy(&dir.join("ca.crt"), owner)?;
         owner.write(&dir.join("tls.key"), key.serialize_pem().as_bytes(), true)?;

@@ -158,6 +158,8 @@ impl<'a> Groups<'a> {
                 (Taken, "replaces the last reference, but only where the schema requires a value")
             }
             ("refintmodifiersname", _) => (Open, "the modifiersName of an updated reference is not configurable"),
+            ("dynlistsimple", _) if directive.is_off() => (Needless, "this is slapd's default"),
+            ("dynlistsimple", _) => (Open, "filters also match the members that a dynamic group selects"),
             ("dynlistattrset" | "dlattrset", _) => return self.attribute_set(directive, notes),
             ("attrpair" | "dgattrpair" | "dyngroupattrpair" | "dynlistattrpair", [member, url]) => {
                 self.expand(directive, "groupOfURLs", url, member, notes)?;

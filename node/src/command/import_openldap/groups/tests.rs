@@ -55,7 +55,7 @@ fn dynamic_groups_are_read_in_every_syntax() {
     assert_eq!(setting(&plan, KINDS), Some("groupOfURLs:memberURL groupOfNames:member"));
     for overlay in [
         ("dynlist", "olcDlAttrSet: {0}groupOfURLs memberURL member"),
-        ("dynlist", "olcDynListAttrSet: {0}groupOfURLs memberURL member+memberOf"),
+        ("dynlist", "olcDynListAttrSet: {0}groupOfURLs memberURL member+memberOf\nolcDynListSimple: FALSE"),
         ("dyngroup", "olcDGAttrPair: member memberURL"),
         ("dyngroup", "olcDynGroupAttrPair: member memberURL"),
         ("autogroup", "olcAGattrSet: {0}groupOfURLs memberURL member"),
