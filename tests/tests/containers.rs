@@ -291,7 +291,7 @@ fn the_static_binary_loads_no_module_to_look_up_a_host() {
     std::fs::write(&file, "hosts: myhostname\n").expect("written");
     let mount = format!("--volume={}:/etc/nsswitch.conf:ro", file.display());
     let arguments = ["run", "--rm", "--network=none", &mount, IMAGE, "status", "--endpoint", "localhost:17389"];
-    fails(&Command::new("docker").args(arguments).output().expect("docker runs"), "Connection refused");
+    fails(&Command::new("docker").args(arguments).output().expect("docker runs"), "connection refused");
 }
 
 /// Three projects with a loopback address each stand for three machines.
