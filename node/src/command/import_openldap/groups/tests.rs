@@ -64,6 +64,7 @@ fn dynamic_groups_are_read_in_every_syntax() {
         let plan = ldif(&[("memberof", "olcMemberOfRefInt: FALSE"), overlay]);
         assert_eq!(setting(&plan, KINDS), Some("groupOfNames:member groupOfURLs:memberURL"), "{overlay:?}");
         assert_eq!(setting(&plan, REFERENCES), None);
+        assert!(!open(&plan).contains("unknown directive"), "{overlay:?}");
     }
 }
 
