@@ -110,10 +110,7 @@ fn run(data: &Path, memory_bytes: u64) -> Result<(CheckReport, u64), String> {
     }
     data_dir::require_store(data)?;
     let _lock = lock::data_directory(data).map_err(|error| error.to_string())?;
-    // Until a restore ends, its store is intact but empty.
-    if data_dir::restore_was_interrupted(data).map_err(|error| format!("{}: {error}", data.display()))? {
-        return Err(data_dir::RestoreCutOff(data.to_owned()).to_string());
-    }
+    data_dir::require_complete_restore(data)?;
     label::check(data).map_err(|error| error.to_string())?;
     let arena_bytes = usize::try_from(memory_bytes).unwrap_or(usize::MAX);
     let options = DirectoryOptions {

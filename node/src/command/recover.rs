@@ -20,8 +20,7 @@ use crate::error::AnyError;
 use crate::host::disk::is_mount_point;
 use crate::host::{lock, work_folder};
 use crate::replica::data_dir::{
-    BEFORE_RECOVERY, PARTS, RECOVERED, RECOVERING, RestoreCutOff, commit_recovery, finish_recovery,
-    restore_was_interrupted,
+    BEFORE_RECOVERY, PARTS, RECOVERED, RECOVERING, commit_recovery, finish_recovery, require_complete_restore,
 };
 use crate::replica::options::directory_options;
 
@@ -129,9 +128,7 @@ fn exists(path: &Path) -> Result<bool, String> {
 
 /// Refuses a data directory in which the new data could not replace the old.
 fn check(data: &Path) -> Result<(), AnyError> {
-    if restore_was_interrupted(data).map_err(|error| format!("{}: {error}", data.display()))? {
-        return Err(RestoreCutOff(data.to_owned()).into());
-    }
+    require_complete_restore(data)?;
     let before = data.join(BEFORE_RECOVERY);
     if exists(&before)? {
         return Err(format!(

@@ -109,6 +109,14 @@ pub fn restore_was_interrupted(data: &Path) -> io::Result<bool> {
     restore_marker(data).try_exists()
 }
 
+/// Fails if a restore into `data` has not ended. Its store then looks intact, but is empty.
+pub fn require_complete_restore(data: &Path) -> Result<(), String> {
+    match restore_was_interrupted(data).map_err(|error| format!("{}: {error}", data.display()))? {
+        true => Err(RestoreCutOff(data.to_owned()).to_string()),
+        false => Ok(()),
+    }
+}
+
 /// The data directory holds only a part of a backup.
 #[derive(Debug, thiserror::Error)]
 #[error("a restore into {data} was interrupted: run \"bindery restore\" again", data = .0.display())]

@@ -8,14 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use bindery_ctl::tls::{TlsError, certificates, provider, revocation_lists};
+use bindery_ctl::tls::{Authorities, TlsError, certificates, provider, revocation_lists};
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use tokio_rustls::rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-};
+use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::{CertificateRevocationList, FromDer, ReasonCode, X509Certificate, X509Version};
 
@@ -61,12 +59,8 @@ impl ClientCa {
     /// Reads the file. With `is_optional`, clients may also come without a certificate.
     pub fn read(path: &Path, is_optional: bool) -> Result<ClientCa, TlsError> {
         let trusting = |certificates: &[CertificateDer<'static>]| {
-            let mut store = RootCertStore::empty();
-            certificates
-                .iter()
-                .try_for_each(|own| store.add(own.clone()))
-                .map_err(|error| TlsError::new(path, error))?;
-            let verifier = WebPkiClientVerifier::builder_with_provider(store.into(), provider()).build();
+            let roots = Authorities::of(certificates).map_err(|error| TlsError::new(path, error))?;
+            let verifier = WebPkiClientVerifier::builder_with_provider(roots.0, provider()).build();
             verifier.map_err(|error| TlsError::new(path, error))
         };
         let all = certificates(path)?;

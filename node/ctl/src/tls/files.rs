@@ -61,9 +61,14 @@ pub struct Authorities(pub Arc<RootCertStore>);
 impl Authorities {
     /// Reads a file with one or more certificates.
     pub fn read(path: &Path) -> Result<Authorities, TlsError> {
+        Authorities::of(&certificates(path)?).map_err(|error| TlsError::new(path, error))
+    }
+
+    /// Trusts each of `certificates` as a CA.
+    pub fn of(certificates: &[CertificateDer<'_>]) -> Result<Authorities, Error> {
         let mut store = RootCertStore::empty();
-        for certificate in certificates(path)? {
-            store.add(certificate).map_err(|error| TlsError::new(path, error))?;
+        for certificate in certificates {
+            store.add(certificate.clone())?;
         }
         Ok(Authorities(Arc::new(store)))
     }
