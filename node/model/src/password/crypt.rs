@@ -45,7 +45,7 @@ impl<'a> CryptHash<'a> {
         let method = if text.starts_with("$1$") {
             Method::Md5
         } else if text.starts_with("$5$") || text.starts_with("$6$") {
-            Method::Sha2 { rounds: sha_rounds(&text[3..])? }
+            Method::Sha2 { rounds: split_rounds(&text[3..])?.0 }
         } else if ["$2a$", "$2b$", "$2y$"].iter().any(|prefix| text.starts_with(prefix)) {
             Method::Bcrypt { cost: bcrypt_cost(text)? }
         } else if let Some(rest) = text.strip_prefix("$y$") {
@@ -98,31 +98,31 @@ impl<'a> CryptHash<'a> {
 
     /// Verifies `$N$[rounds=N$]salt$hash`. Returns `None` if the value has another form.
     fn verify_digest(&self, clear: &[u8]) -> Option<Verdict> {
-        let (id, mut rest) = self.text[1..].split_once('$')?;
-        if id != "1" && rest.starts_with("rounds=") {
-            rest = rest.split_once('$')?.1;
-        }
-        let (salt, hash) = rest.split_once('$')?;
-        let derived = match self.method {
+        let (id, rest) = self.text.split_at("$N$".len());
+        let (derived, hash) = match self.method {
             Method::Sha2 { rounds } => {
-                let derive = if id == "5" { crypt_digest::sha256 } else { crypt_digest::sha512 };
-                derive(clear, salt.as_bytes(), sha_crypt::Params::new(rounds).ok()?)
+                let (salt, hash) = split_rounds(rest).ok()?.1.split_once('$')?;
+                let derive = if id == "$5$" { crypt_digest::sha256 } else { crypt_digest::sha512 };
+                (derive(clear, salt.as_bytes(), sha_crypt::Params::new(rounds).ok()?), hash)
             }
-            _ => crypt_digest::md5(clear, salt.as_bytes()),
+            _ => {
+                let (salt, hash) = rest.split_once('$')?;
+                (crypt_digest::md5(clear, salt.as_bytes()), hash)
+            }
         };
         Some(compare(hash.as_bytes(), &derived))
     }
 }
 
-/// Returns the number of rounds from `[rounds=N$]salt$hash`.
-fn sha_rounds(text: &str) -> Result<u32, Verdict> {
-    let Some(rest) = text.strip_prefix("rounds=") else { return Ok(DEFAULT_SHA_ROUNDS) };
-    let (rounds, _) = rest.split_once('$').ok_or(Verdict::Malformed)?;
+/// Splits `[rounds=N$]salt$hash` into the number of rounds and the rest.
+fn split_rounds(text: &str) -> Result<(u32, &str), Verdict> {
+    let Some(rest) = text.strip_prefix("rounds=") else { return Ok((DEFAULT_SHA_ROUNDS, text)) };
+    let (rounds, rest) = rest.split_once('$').ok_or(Verdict::Malformed)?;
     if rounds.is_empty() || !rounds.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(Verdict::Malformed);
     }
     match rounds.parse::<u32>() {
-        Ok(rounds @ MIN_SHA_ROUNDS..=MAX_SHA_ROUNDS) => Ok(rounds),
+        Ok(rounds @ MIN_SHA_ROUNDS..=MAX_SHA_ROUNDS) => Ok((rounds, rest)),
         Ok(0..MIN_SHA_ROUNDS) => Err(Verdict::Malformed),
         _ => Err(Verdict::TooExpensive),
     }

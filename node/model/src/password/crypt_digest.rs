@@ -16,7 +16,7 @@ const MD5_ROUNDS: usize = 1_000;
 /// Returns the last field of a `$1$` hash.
 pub(super) fn md5(clear: &[u8], salt: &[u8]) -> Vec<u8> {
     let salt = &salt[..salt.len().min(MD5_SALT_BYTES_MAX)];
-    let digest = |parts: &[&[u8]]| Md5::digest(parts.concat());
+    let digest = |parts: &[&[u8]]| parts.iter().fold(Md5::new(), Md5::chain_update).finalize();
     let filler: Vec<u8> = digest(&[clear, salt, clear]).into_iter().cycle().take(clear.len()).collect();
     let length_bits: Vec<u8> =
         (0..clear.len().bit_width()).map(|bit| if (clear.len() >> bit) % 2 == 1 { 0 } else { clear[0] }).collect();
