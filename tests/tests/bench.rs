@@ -1,12 +1,12 @@
 //! Tests of the load generator, `bindery bench`.
 
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::peons;
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, binary, signal};
-use bindery_tests::support::{dn, loaded, people, single};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
+use bindery_tests::support::{dn, fails, loaded, patience, people, single};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -101,6 +101,47 @@ fn a_stall_counts_for_all_requests_that_fall_due_during_it() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let outcome: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert!(outcome["latency_ms"]["p90"].as_f64() > Some(100.0), "{outcome}");
+}
+
+#[test]
+fn a_stall_that_outlasts_the_measurement_counts_too() {
+    let cluster = with_people(1);
+    let node = &cluster.nodes[0];
+    let bench = start_adding(node, "rename --connections 1 --rate 100 --seconds 5 -o json");
+    // The one request that the stall catches must be lost among the quick ones.
+    std::thread::sleep(Duration::from_millis(500));
+    signal(node.pid(), Signal::STOP);
+    std::thread::sleep(Duration::from_secs(5));
+    signal(node.pid(), Signal::CONT);
+    let output = bench.wait_with_output().expect("an output");
+    let outcome: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert!(outcome["latency_ms"]["p90"].as_f64() > Some(1000.0), "{outcome}");
+}
+
+#[test]
+fn an_interrupted_benchmark_leaves_nothing_behind() {
+    let cluster = with_people(100);
+    let node = &cluster.nodes[0];
+    let before = node.admin_ok(&["dump"]);
+    for (arguments, interruption) in [("rename --rate 2", Signal::INT), ("test008 --people 100", Signal::TERM)] {
+        let bench = start_adding(node, &format!("{arguments} --seconds 600"));
+        signal(bench.id(), interruption);
+        fails(&bench.wait_with_output().expect("an output"), "interrupted\n");
+        assert_eq!(node.admin_ok(&["dump"]), before, "{arguments}");
+    }
+}
+
+/// Starts `bindery bench`, and waits until it has added an entry.
+fn start_adding(node: &Node, arguments: &str) -> Child {
+    let mut bench = Command::new(binary());
+    bench.arg("bench").args(arguments.split(' ')).args(["--url", &node.ldap.to_string()]);
+    let bench = bench.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("bindery runs");
+    let (mut client, added) = (Client::admin(node.ldap).expect("a login"), search(SUFFIX, "(uid=bench.*)"));
+    let end = Instant::now() + patience();
+    while client.search(&added).expect("an answer").entries.is_empty() {
+        assert!(Instant::now() < end, "the benchmark adds nothing");
+    }
+    bench
 }
 
 /// A 128 MiB node accepts a few hundred connections, which may be fewer than ten times the number

@@ -44,6 +44,12 @@ pub enum BenchError {
     Stalled,
     #[error("cannot create the timer for --rate: {0}")]
     Timer(#[source] io::Error),
+    #[error("cannot install signal handlers: {0}")]
+    Signals(#[source] io::Error),
+    #[error("interrupted")]
+    Interrupted,
+    #[error("interrupted before the server had deleted the entries uid=bench.*; delete them yourself")]
+    Abandoned,
     /// The directory lacks the benchmark data, or a connection's task panicked.
     #[error("{0}")]
     Data(String),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bindery_ctl::output;
 use bindery_wire::client::Response;
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::task::JoinSet;
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::client::{BenchError, Client, STALL_MAX};
 use super::histogram::Histogram;
 use super::pacer::Pacer;
-use super::plan::Plan;
+use super::plan::{End, Plan};
 use super::workload::{Kind, Workload, name_of};
 
 /// The maximum number of DNs to look up in advance. It is large enough that the entries do not all
@@ -89,7 +89,7 @@ impl Collected {
     fn add_to(&mut self, total: &mut Outcome) {
         total.entries += std::mem::take(&mut self.entries);
         total.done += self.latencies_us.len() as u64;
-        self.latencies_us.drain(..).for_each(|us| total.latency.record(us.into()));
+        self.latencies_us.drain(..).for_each(|us| total.latency.record(us.into(), 1));
     }
 }
 
@@ -109,7 +109,8 @@ pub async fn run_together(plans: &[Plan]) -> Result<Vec<Outcome>, BenchError> {
         ready.push(async move { measure(plan, people, &mut clients, first).await });
         first += plan.connections;
     }
-    try_join_all(ready).await
+    // One that fails must not keep the others from deleting their entries.
+    join_all(ready).await.into_iter().collect()
 }
 
 /// The number and DN of each sampled person.
@@ -120,6 +121,7 @@ async fn prepare(plan: &Plan, clients: &mut Vec<Client>) -> Result<People, Bench
     let people = Arc::new(if plan.kind.needs_names() { names(plan).await? } else { Vec::new() });
     let mut note_at = Some(Instant::now() + SLOW_START);
     for number in clients.len()..plan.connections as usize {
+        plan.refuse_if_interrupted()?;
         if note_at.take_if(|at| *at <= Instant::now()).is_some() {
             let all = plan.connections;
             output::note(&format!("{number} of {all} connections are open; a --user with a faster hash binds sooner"));
@@ -135,18 +137,19 @@ async fn prepare(plan: &Plan, clients: &mut Vec<Client>) -> Result<People, Bench
 /// Numbers the connections from `first`, which selects their requests.
 async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: u32) -> Result<Outcome, BenchError> {
     let began = Instant::now();
-    let end = began + plan.duration;
+    let end = plan.end(began);
     let (mut tasks, total) = (JoinSet::new(), Arc::<Mutex<Outcome>>::default());
     let shared_plan = Arc::new(plan.clone());
-    let pacer = plan.rate_per_s.map(|rate| Pacer::start(f64::from(rate) / f64::from(plan.outstanding), end));
+    let pacer = plan.rate_per_s.map(|rate| Pacer::start(f64::from(rate) / f64::from(plan.outstanding), end.clone()));
     let pacer = pacer.transpose().map_err(BenchError::Timer)?;
     for (number, client) in (first..).zip(clients.drain(..)) {
         let (plan, people, total, pacer) = (shared_plan.clone(), people.clone(), total.clone(), pacer.clone());
-        tasks.spawn(async move { drive(&plan, &people, number, client, &total, pacer.as_deref(), end).await });
+        let end = end.clone();
+        tasks.spawn(async move { drive(&plan, &people, number, client, &total, pacer.as_deref(), &end).await });
     }
     // A timer for each request would count as the server's time.
     loop {
-        let (done, is_over) = (total.lock().done, Instant::now() >= end);
+        let (done, is_over) = (total.lock().done, end.is_reached(Instant::now()));
         match timeout(STALL_MAX, tasks.join_next()).await {
             Ok(Some(task)) => clients.push(task.map_err(|error| BenchError::Data(error.to_string()))??),
             Ok(None) => break,
@@ -154,8 +157,13 @@ async fn measure(plan: &Plan, people: People, clients: &mut Vec<Client>, first: 
             Err(_) => {}
         }
     }
-    let mut total = std::mem::take(&mut *total.lock());
-    total.elapsed = began.elapsed();
+    plan.refuse_if_interrupted()?;
+    let (mut total, ended) = (std::mem::take(&mut *total.lock()), Instant::now());
+    total.elapsed = ended - began;
+    // Without the requests that are still waiting, a stall at the end would not show.
+    for (due, turns) in pacer.iter().flat_map(|pacer| pacer.unused()) {
+        total.latency.record((ended - due).as_micros() as u64, turns * u64::from(plan.outstanding));
+    }
     total.lacks_people = plan.kind.needs_names() && people.len() < sample(plan).count();
     total.done /= u64::from(plan.kind.requests());
     Ok(total)
@@ -168,7 +176,7 @@ async fn drive(
     mut client: Client,
     total: &Mutex<Outcome>,
     pacer: Option<&Pacer>,
-    end: Instant,
+    end: &End,
 ) -> Result<Client, BenchError> {
     let mut workload = Workload::new(plan.kind, &plan.base, people, plan.people, number);
     let mut collected = Collected::default();
@@ -185,7 +193,7 @@ async fn drive(
             wanted = if due.is_some() { plan.outstanding } else { 0 };
         }
         let now = Instant::now();
-        if now < end {
+        if !end.is_reached(now) {
             for _ in 0..wanted {
                 workload.push(&mut client, next_id);
                 sent.push_back((next_id, due.unwrap_or(now)));
@@ -289,6 +297,7 @@ mod tests {
                 base,
                 user,
                 password,
+                is_interrupted: Arc::default(),
             };
             let _server = tokio::spawn(async move {
                 let (mut stream, _) = listener.accept().await.unwrap();

@@ -36,8 +36,9 @@ fn upper_us(bucket: usize) -> u64 {
 }
 
 impl Histogram {
-    pub fn record(&mut self, us: u64) {
-        self.counts[bucket(us)] += 1;
+    /// Counts `requests` that took `us` each.
+    pub fn record(&mut self, us: u64, requests: u64) {
+        self.counts[bucket(us)] += requests;
         self.max_us = self.max_us.max(us);
     }
 
@@ -71,7 +72,7 @@ mod tests {
     #[test]
     fn quantiles() {
         let mut histogram = Histogram::default();
-        (1..=100).for_each(|us| histogram.record(us));
+        (1..=100).for_each(|us| histogram.record(us, 1));
         assert!((50..=52).contains(&histogram.quantile_us(0.5)));
         assert_eq!(histogram.quantile_us(1.0), 100);
     }

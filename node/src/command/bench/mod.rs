@@ -15,12 +15,17 @@ mod threads;
 mod workload;
 
 use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bindery_ctl::output;
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED, EXIT_UNREACHABLE};
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
 
 use super::support::print_error;
 use crate::host::descriptors;
@@ -127,6 +132,9 @@ impl ValueEnum for Task {
 /// The workloads of [`Task::Test008`], with their numbers of connections.
 const TEST008: [(Kind, u32); 4] = [(Kind::Read, 5), (Kind::Search, 5), (Kind::Add, 4), (Kind::Rename, 4)];
 
+/// After a signal, the server has this long to delete the benchmark's entries.
+const CLEAN_UP_MAX: Duration = Duration::from_secs(5);
+
 /// Password of the demo's administrator.
 const DEMO_PASSWORD: &[u8] = b"secret";
 
@@ -163,6 +171,7 @@ pub fn main(args: BenchArgs) -> u8 {
         base: args.base,
         user: args.user,
         password,
+        is_interrupted: Arc::default(),
     };
     descriptors::raise();
     let runtime = match threads::builder().build() {
@@ -172,19 +181,24 @@ pub fn main(args: BenchArgs) -> u8 {
             return EXIT_REFUSED;
         }
     };
-    let measured = runtime.block_on(async {
+    let measure = async {
         if args.kind == Task::Curve {
             return curve::run(&plan, args.output, args.save.as_deref()).await;
         }
         let plans = match args.kind {
             Task::Test008 => test008(&plan),
-            _ => vec![plan],
+            _ => vec![plan.clone()],
         };
         for (plan, outcome) in plans.iter().zip(driver::run_together(&plans).await?) {
             print(plan, &outcome, args.output);
         }
         Ok(EXIT_DONE)
-    });
+    };
+    let measured = if args.kind == Task::Test008 || matches!(plan.kind, Kind::Add | Kind::Rename) {
+        runtime.block_on(leave_no_entries(measure, &plan.is_interrupted))
+    } else {
+        runtime.block_on(measure)
+    };
     match measured {
         Ok(status) => status,
         Err(error) => {
@@ -195,6 +209,23 @@ pub fn main(args: BenchArgs) -> u8 {
             }
         }
     }
+}
+
+/// Runs `measure`, and lets it delete its entries after a signal. They would spoil the next run.
+async fn leave_no_entries(
+    measure: impl Future<Output = Result<u8, BenchError>>,
+    is_interrupted: &AtomicBool,
+) -> Result<u8, BenchError> {
+    let listen = |kind| signal(kind).map_err(BenchError::Signals);
+    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut measure = pin!(measure);
+    tokio::select! {
+        measured = &mut measure => return measured,
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+    }
+    is_interrupted.store(true, Ordering::Relaxed);
+    timeout(CLEAN_UP_MAX, measure).await.unwrap_or(Err(BenchError::Abandoned))
 }
 
 /// Returns the parts of [`Task::Test008`], which share the rate of `whole` by their connections.

@@ -1,9 +1,12 @@
 //! The parameters of a measurement.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 
+use super::client::BenchError;
 use super::workload::Kind;
 
 /// Each connection has two buffers, so the load generator's own machine limits their number.
@@ -22,6 +25,37 @@ pub struct Plan {
     pub base: String,
     pub user: String,
     pub password: Vec<u8>,
+    /// Ends all measurements early.
+    pub is_interrupted: Arc<AtomicBool>,
+}
+
+impl Plan {
+    pub fn refuse_if_interrupted(&self) -> Result<(), BenchError> {
+        if self.is_interrupted.load(Ordering::Relaxed) { Err(BenchError::Interrupted) } else { Ok(()) }
+    }
+
+    /// Returns the end of a measurement that begins at `began`.
+    pub fn end(&self, began: Instant) -> End {
+        End { at: began + self.duration, is_interrupted: self.is_interrupted.clone() }
+    }
+}
+
+/// The moment after which a measurement sends no more requests.
+#[derive(Debug, Clone)]
+pub struct End {
+    at: Instant,
+    is_interrupted: Arc<AtomicBool>,
+}
+
+impl End {
+    #[cfg(test)]
+    pub fn after(duration: Duration) -> End {
+        End { at: Instant::now() + duration, is_interrupted: Arc::default() }
+    }
+
+    pub fn is_reached(&self, now: Instant) -> bool {
+        now >= self.at || self.is_interrupted.load(Ordering::Relaxed)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
