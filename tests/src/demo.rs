@@ -11,6 +11,18 @@ use crate::process::{binary, signal};
 /// The time the demo may take to start, including its bulk load.
 const START_TIMEOUT: Duration = Duration::from_secs(900);
 
+/// Returns a value for `--port-base`.
+pub fn free_ports() -> u16 {
+    // Stay below the ports of the test clusters. The gRPC ports, 16,000 higher, must also stay
+    // below the ephemeral range, because starting nodes open many connections to each other.
+    loop {
+        let port = free_port() % 5_000 + 2_000;
+        if (0..3).all(|i| is_free(port + i)) {
+            return port;
+        }
+    }
+}
+
 /// A running demo, which stops on drop.
 pub struct Demo {
     child: Child,
@@ -23,14 +35,7 @@ pub struct Demo {
 impl Demo {
     /// Starts the demo on free ports and waits until it is ready.
     pub fn start(directory: &Path, arguments: &[&str]) -> Demo {
-        // Stay below the ports of the test clusters. The gRPC ports, 16,000 higher, must also stay
-        // below the ephemeral range, because starting nodes open many connections to each other.
-        let port = loop {
-            let port = free_port() % 5_000 + 2_000;
-            if (0..3).all(|i| is_free(port + i)) {
-                break port;
-            }
-        };
+        let port = free_ports();
         let mut child = Command::new(binary())
             .arg("demo")
             .args(["--port-base", &port.to_string(), "--dir"])

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use bindery_tests::count::scaled;
-use bindery_tests::demo::Demo;
+use bindery_tests::demo::{Demo, free_ports};
 use bindery_tests::process::{ADMIN_DN, SUFFIX};
+use bindery_tests::support::fails;
 use bindery_tests::{peons, process};
 
 fn ldapsearch(port: u16, user: &str, password: &str, filter: &str, attributes: &[&str]) -> String {
@@ -64,5 +65,20 @@ fn people_load_into_the_demo_and_are_found_on_every_node() {
         let dn = dns(&found).into_iter().next().expect("one entry");
         let own = ldapsearch(port, &dn, "secret4242", person, &["cn"]);
         assert_eq!(dns(&own).len(), 1, "the password does not bind at {port}");
+    }
+}
+
+#[test]
+fn a_new_demo_overwrites_no_file() {
+    for name in ["sample.ldif", "node1.toml", "node3/store"] {
+        let folder = tempfile::tempdir().expect("temporary directory");
+        let path = folder.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        std::fs::write(&path, "mine").expect("a file");
+        let mut demo = Command::new("timeout");
+        demo.arg("20").arg(process::binary()).args(["demo", "--port-base", &free_ports().to_string(), "--dir"]);
+        fails(&demo.arg(folder.path()).output().expect("bindery runs"), "is not from a demo");
+        assert_eq!(std::fs::read_to_string(path).expect("the file"), "mine");
+        assert_eq!(folder.path().read_dir().expect("the folder").count(), 1);
     }
 }

@@ -45,6 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// second exists once the data has been loaded.
 const LAYOUT_FILE: &str = "layout";
 const LOADED_FILE: &str = "loaded";
+const SAMPLE_FILE: &str = "sample.ldif";
 
 /// Try Bindery with a cluster on this machine
 ///
@@ -82,6 +83,12 @@ pub struct DemoArgs {
     /// Memory limit per node, in MiB
     #[arg(long, value_name = "MIB", default_value_t = MEMORY_MIB)]
     memory_mib: u64,
+}
+
+impl DemoArgs {
+    fn loads_sample(&self) -> bool {
+        self.ldif.is_empty() && !self.empty
+    }
 }
 
 /// An error that prevents the demo from starting.
@@ -152,7 +159,7 @@ async fn run(args: &DemoArgs) -> Result<(), DemoError> {
     let home = home(args.dir.as_deref())?;
     let nodes = plan::nodes(args.nodes, args.port_base, &home.dir).map_err(DemoError::Setup)?;
     refuse_ports_in_use(&nodes)?;
-    check_layout(&home, args)?;
+    check_layout(&home, args, &nodes)?;
     let is_reused = home.dir.join(LOADED_FILE).exists();
     let suffixes = suffixes::of(&args.ldif)?;
     for node in &nodes {
@@ -215,8 +222,9 @@ fn refuse_ports_in_use(nodes: &[Node]) -> Result<(), DemoError> {
     Ok(())
 }
 
-/// Checks that a reused cluster keeps its addresses, which are part of its membership.
-fn check_layout(home: &Home, args: &DemoArgs) -> Result<(), DemoError> {
+/// Checks that a reused cluster keeps its addresses, which are part of its membership, and that a
+/// new one overwrites nothing.
+fn check_layout(home: &Home, args: &DemoArgs, nodes: &[Node]) -> Result<(), DemoError> {
     let path = home.dir.join(LAYOUT_FILE);
     let layout = format!("--nodes {} --port-base {}\n", args.nodes, args.port_base);
     match std::fs::read_to_string(&path) {
@@ -227,6 +235,12 @@ fn check_layout(home: &Home, args: &DemoArgs) -> Result<(), DemoError> {
             found.trim_end()
         ))),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            let of_nodes = nodes.iter().flat_map(|node| [&node.data, &node.config_file]).cloned();
+            let others = [LOADED_FILE].into_iter().chain(args.loads_sample().then_some(SAMPLE_FILE));
+            if let Some(taken) = of_nodes.chain(others.map(|name| home.dir.join(name))).find(|own| own.exists()) {
+                let taken = taken.display();
+                return Err(DemoError::Setup(format!("{taken} exists, but is not from a demo; use another --dir")));
+            }
             std::fs::write(&path, layout).map_err(setup(&path))
         }
         Err(error) => Err(setup(&path)(error)),
@@ -258,8 +272,8 @@ async fn prepare(
     } else {
         bindery_ctl::config::change(&mut connection, suffixes.into_iter().map(Change::AddSuffix).collect(), false)
             .await?;
-        if args.ldif.is_empty() && !args.empty {
-            let path = home.dir.join("sample.ldif");
+        if args.loads_sample() {
+            let path = home.dir.join(SAMPLE_FILE);
             std::fs::write(&path, SAMPLE).map_err(setup(&path))?;
             load(&connect, &path).await?;
         }
@@ -461,9 +475,9 @@ mod tests {
             port_base: 1389,
             memory_mib: 256,
         };
-        check_layout(&home, &args(3)).unwrap();
-        check_layout(&home, &args(3)).unwrap();
-        let refused = check_layout(&home, &args(5)).unwrap_err().to_string();
+        check_layout(&home, &args(3), &[]).unwrap();
+        check_layout(&home, &args(3), &[]).unwrap();
+        let refused = check_layout(&home, &args(5), &[]).unwrap_err().to_string();
         assert!(refused.contains("created with --nodes 3 --port-base 1389"), "{refused}");
     }
 
