@@ -29,7 +29,7 @@ pub async fn in_turn<T, F: Future<Output = io::Result<T>>>(
     accept: impl FnOnce(TcpStream) -> F,
 ) -> io::Result<T> {
     let (began, stalled) = (Instant::now(), || stalled("the TLS handshake"));
-    idle.wait(is_bound, limits::HANDSHAKE, stream.readable()).await.ok_or_else(stalled)??;
+    idle.wait(is_bound, limits::HANDSHAKE, transport::await_input(&stream)).await.ok_or_else(stalled)??;
     let time_left = limits::HANDSHAKE.saturating_sub(began.elapsed());
     let check = || match transport::is_closed(stream.ready(Interest::READABLE)) {
         true => Err(io::Error::other("the client gave up while its TLS handshake waited for others")),

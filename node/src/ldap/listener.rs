@@ -10,15 +10,14 @@ use tokio::sync::watch;
 
 use super::handshake;
 use super::link::Link;
-use super::proxy;
 use super::server::Server;
 use super::session::Session;
 use crate::config::ldap::{Endpoint, LdapListener};
 use crate::host::client_threads::Spawner;
 use crate::host::repeats::Repeats;
 use crate::limits;
-use crate::net::accept;
-use crate::net::transport::Transport;
+use crate::net::transport::{self, Transport};
+use crate::net::{accept, proxy};
 
 /// Any local user may open the socket, because clients still have to bind.
 const SOCKET_MODE: u32 = 0o666;
@@ -60,10 +59,11 @@ enum Socket {
 }
 
 impl Socket {
-    async fn accept(&self) -> std::io::Result<Transport> {
+    /// Also returns the client's address, which a socket forgets when it is reset.
+    async fn accept(&self) -> std::io::Result<(Transport, Option<SocketAddr>)> {
         match self {
-            Socket::Tcp(socket) => socket.accept().await.map(|(stream, _)| Transport::Tcp(stream)),
-            Socket::Unix(socket) => socket.accept().await.map(|(stream, _)| Transport::Unix(stream)),
+            Socket::Tcp(socket) => socket.accept().await.map(|(stream, peer)| (Transport::Tcp(stream), Some(peer))),
+            Socket::Unix(socket) => socket.accept().await.map(|(stream, _)| (Transport::Unix(stream), None)),
         }
     }
 }
@@ -113,16 +113,19 @@ async fn accept_loop(clients: Spawner, server: Arc<Server>, listening: Listening
         let admit = async {
             (accept::patiently("LDAP", || listening.socket.accept()).await, server.slots.take(&server.idle).await)
         };
-        let (transport, slot) = tokio::select! {
+        let ((transport, peer), slot) = tokio::select! {
             admitted = admit => admitted,
             _ = stop.wait_for(|stop| *stop) => return,
         };
         let (server, listener, stop) = (server.clone(), listening.listener.clone(), stop.clone());
         clients.spawn_connection(async move {
             static FAILURES: Repeats = Repeats::none();
-            let peer = transport.peer();
-            let session = match begin(&server, &listener, transport).await {
+            let session = match begin(&server, &listener, transport, peer).await {
                 Ok((transport, link)) => Session::new(server, transport, link, slot.is_lean),
+                // Health checks must not use up the lines that real failures need.
+                Err(error) if error.kind() == std::io::ErrorKind::NotConnected => {
+                    return tracing::debug!(?peer, "{listener}: {error}");
+                }
                 Err(error) => {
                     if let Some(times) = FAILURES.due() {
                         tracing::info!(peer = peer.map(tracing::field::display), times, "{listener}: {error}");
@@ -143,8 +146,8 @@ async fn begin(
     server: &Server,
     listener: &Arc<LdapListener>,
     transport: Transport,
+    peer: Option<SocketAddr>,
 ) -> std::io::Result<(Transport, Link)> {
-    let peer = transport.peer();
     let mut link = Link::new(listener.clone(), peer);
     if let Transport::Unix(stream) = &transport {
         link.process = stream.peer_cred().ok().map(|process| (process.uid(), process.gid()));
@@ -159,7 +162,11 @@ async fn begin(
         rustix::net::sockopt::set_tcp_keepidle(&stream, limits::KEEPALIVE_IDLE)?;
     }
     if peer.is_some_and(|peer| listener.proxies.iter().any(|subnet| subnet.contains(peer.ip()))) {
-        let client = server.idle.wait(false, limits::HANDSHAKE, proxy::read(&mut stream)).await;
+        let header = async {
+            transport::await_input(&stream).await?;
+            proxy::read(&mut stream).await
+        };
+        let client = server.idle.wait(false, limits::HANDSHAKE, header).await;
         let client = client.ok_or_else(|| handshake::stalled("the PROXY header"))??;
         tracing::debug!(?client, balancer = ?peer, "proxied connection");
         // Even if the balancer is local, the client may have reached it over the network.

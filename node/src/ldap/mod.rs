@@ -2,7 +2,7 @@
 //!
 //! A request passes through these modules in order:
 //!
-//! * `listener` accepts the connection, and `proxy` reads a load balancer's header.
+//! * `listener` accepts the connection.
 //! * `handshake` gives it a turn to set up TLS.
 //! * `session` reads whole messages from the socket and writes the responses.
 //! * `dispatch` decodes a message, and checks it with `link` and `controls`.
@@ -32,7 +32,6 @@ mod listener;
 mod long_search;
 mod op;
 mod pass_through;
-mod proxy;
 mod respond;
 mod scram;
 mod server;

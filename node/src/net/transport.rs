@@ -1,7 +1,6 @@
 //! The byte stream of an LDAP or gRPC client.
 
 use std::io;
-use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -20,15 +19,6 @@ pub enum Transport {
 }
 
 impl Transport {
-    /// Returns the client's address, or `None` for a Unix socket.
-    pub fn peer(&self) -> Option<SocketAddr> {
-        match self {
-            Transport::Tcp(stream) => stream.peer_addr().ok(),
-            Transport::Unix(_) => None,
-            Transport::Tls(stream) => stream.get_ref().0.peer_addr().ok(),
-        }
-    }
-
     /// Returns whether the client has closed its side, even if unread input remains.
     pub fn is_closed(&self) -> bool {
         is_closed(self.ready(Interest::READABLE))
@@ -68,6 +58,15 @@ impl Transport {
             Transport::Tls(stream) => stream.get_ref().1.peer_certificates().and_then(<[_]>::first),
             Transport::Tcp(_) | Transport::Unix(_) => None,
         }
+    }
+}
+
+/// Waits for input, but leaves it unread. Fails with `NotConnected` if the client leaves without
+/// sending any, as health checks do.
+pub async fn await_input(stream: &TcpStream) -> io::Result<()> {
+    match stream.peek(&mut [0]).await {
+        Ok(1..) => Ok(()),
+        _ => Err(io::Error::new(io::ErrorKind::NotConnected, "the client has left without sending anything")),
     }
 }
 

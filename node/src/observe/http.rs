@@ -21,11 +21,12 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::metrics::Sources;
 use super::readiness::{read_obstacles, write_obstacles};
-use crate::net::accept;
 use crate::net::lobby::Lobby;
+use crate::net::{accept, proxy};
 
 /// The size limit for the request line and headers. A probe sends a few hundred bytes.
 const HEAD_BYTES: usize = 8 << 10;
@@ -76,7 +77,11 @@ pub async fn serve(
     }))
 }
 
-async fn handle_connection(stream: TcpStream, sources: Arc<Sources>) {
+async fn handle_connection(mut stream: TcpStream, sources: Arc<Sources>) {
+    // Some balancers send the header of their LDAP connections with their health checks too.
+    if let Err(error) = timeout(REQUEST_TIMEOUT, proxy::skip(&mut stream)).await.map_err(Into::into).flatten() {
+        return tracing::debug!(%error, "an HTTP connection ended early");
+    }
     let service = service_fn(move |request: Request<Incoming>| {
         let answering = answer(request.method().clone(), request.uri().clone(), sources.clone());
         async move { Ok::<_, !>(answering.await) }
@@ -85,6 +90,8 @@ async fn handle_connection(stream: TcpStream, sources: Arc<Sources>) {
         .timer(TokioTimer::new())
         .header_read_timeout(REQUEST_TIMEOUT)
         .max_buf_size(HEAD_BYTES)
+        // Scripts with netcat stop sending before they read.
+        .half_close(true)
         .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(error) = served {
@@ -93,7 +100,8 @@ async fn handle_connection(stream: TcpStream, sources: Arc<Sources>) {
 }
 
 async fn answer(method: Method, uri: Uri, sources: Arc<Sources>) -> Response<Full<Bytes>> {
-    if !matches!(method, Method::GET | Method::HEAD) {
+    // HAProxy checks with OPTIONS by default.
+    if !matches!(method, Method::GET | Method::HEAD | Method::OPTIONS) {
         return text(StatusCode::METHOD_NOT_ALLOWED, "only GET\n".to_owned());
     }
     match (uri.path(), uri.query()) {

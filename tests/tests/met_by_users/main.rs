@@ -5,6 +5,7 @@ mod access;
 mod accounts;
 mod admission;
 mod answers;
+mod balancers;
 mod certificates;
 mod command_line;
 mod configuration;

@@ -5,6 +5,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::net::TcpStream;
 
 const SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 const VERSION_2: u8 = 0x2;
@@ -40,6 +41,16 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<So
         PROXY => source(*family, &rest).ok_or_else(|| wrong("the addresses are truncated")),
         _ => Err(wrong("the command is unknown")),
     }
+}
+
+/// Discards the header, if the input begins with one. A balancer sends it in one piece.
+pub async fn skip(stream: &mut TcpStream) -> io::Result<()> {
+    let mut start = [0; SIGNATURE.len()];
+    stream.peek(&mut start).await?;
+    if start == *SIGNATURE {
+        read(stream).await?;
+    }
+    Ok(())
 }
 
 /// Extracts the source from an address block (source address, destination address, source port,
