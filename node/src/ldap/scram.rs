@@ -9,6 +9,17 @@ use bindery_model::password::ScramSecret;
 #[error("the SCRAM message is malformed: {0}")]
 pub struct Malformed(&'static str);
 
+/// The client's last message does not belong to this login. Its password may well be right.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unfit {
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    #[error(
+        "the channel binding or the nonce differs: use tls-server-end-point or tls-exporter, and no proxy that ends TLS"
+    )]
+    OtherChannel,
+}
+
 /// The client's view of channel binding.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Binding<'a> {
@@ -86,15 +97,17 @@ impl<'a> ClientFirst<'a> {
 }
 
 impl Exchange {
-    /// Checks client-final-message. Returns server-final-message if the client knows the password,
-    /// and sees the same TLS connection as the node.
-    pub fn conclude(&self, message: &[u8]) -> Result<Option<String>, Malformed> {
+    /// Checks client-final-message. Returns server-final-message if the client knows the password.
+    /// An error must not depend on the password, because it does not count as a failed login.
+    pub fn conclude(&self, message: &[u8]) -> Result<Option<String>, Unfit> {
         let (signed, proof) = text(message)?.rsplit_once(",p=").ok_or(Malformed("p= is expected"))?;
         let proof = STANDARD.decode(proof).ok().and_then(|proof| proof.try_into().ok());
         let proof = proof.ok_or(Malformed("the proof is not 32 bytes in base64"))?;
-        let repeats = signed.strip_prefix(&self.expected).is_some_and(|rest| rest.is_empty() || rest.starts_with(','));
+        if !signed.strip_prefix(&self.expected).is_some_and(|rest| rest.is_empty() || rest.starts_with(',')) {
+            return Err(Unfit::OtherChannel);
+        }
         let signature = self.secret.verify_proof(format!("{},{signed}", self.transcript).as_bytes(), proof);
-        Ok(signature.filter(|_| repeats).map(|signature| format!("v={}", STANDARD.encode(signature))))
+        Ok(signature.map(|signature| format!("v={}", STANDARD.encode(signature))))
     }
 }
 
@@ -112,8 +125,10 @@ mod tests {
         let first = ClientFirst::parse(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO").unwrap();
         let conclude = |nonce, channel| first.challenge(secret.clone(), nonce, channel).1.conclude(LAST.as_bytes());
         assert_eq!(conclude(NONCE, b"").unwrap().unwrap(), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
-        assert_eq!(conclude("other", b""), Ok(None));
-        assert_eq!(conclude(NONCE, b"a channel"), Ok(None));
+        assert_eq!(conclude("other", b""), Err(Unfit::OtherChannel));
+        assert_eq!(conclude(NONCE, b"a channel"), Err(Unfit::OtherChannel));
+        let other = ScramSecret::derive(b"pen", &secret.salt, 4096);
+        assert_eq!(first.challenge(other, NONCE, b"").1.conclude(LAST.as_bytes()), Ok(None));
     }
 
     #[test]

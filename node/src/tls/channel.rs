@@ -5,11 +5,13 @@ use std::sync::Arc;
 use bindery_model::dn::{Ava, Dn, Rdn};
 use sha2::{Digest, Sha256, Sha384, Sha512};
 use tokio_rustls::rustls::{CipherSuite, ProtocolVersion, ServerConnection};
-use x509_parser::asn1_rs::Tag;
+use x509_parser::asn1_rs::{Oid, Tag};
 use x509_parser::oid_registry::{
-    OID_PKCS1_SHA384WITHRSA, OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA384, OID_SIG_ECDSA_WITH_SHA512,
+    OID_NIST_HASH_SHA384, OID_NIST_HASH_SHA512, OID_PKCS1_SHA384WITHRSA, OID_PKCS1_SHA512WITHRSA,
+    OID_SIG_ECDSA_WITH_SHA384, OID_SIG_ECDSA_WITH_SHA512, OID_SIG_ED25519,
 };
 use x509_parser::parse_x509_certificate;
+use x509_parser::signature_algorithm::SignatureAlgorithm;
 use x509_parser::x509::AttributeTypeAndValue;
 
 #[derive(Debug, Clone)]
@@ -77,14 +79,19 @@ fn text_of(value: &AttributeTypeAndValue<'_>) -> Option<String> {
 }
 
 /// Hashes a certificate with the digest of its signature, but at least SHA-256 (RFC 5929 4.1).
+/// The RFC leaves Ed25519 open. GnuTLS takes SHA-512, which that signature uses internally.
 pub(super) fn certificate_hash(certificate: &[u8]) -> Vec<u8> {
-    match parse_x509_certificate(certificate).map(|(_, own)| own.signature_algorithm.algorithm) {
-        Ok(oid) if oid == OID_PKCS1_SHA384WITHRSA || oid == OID_SIG_ECDSA_WITH_SHA384 => {
-            Sha384::digest(certificate).to_vec()
-        }
-        Ok(oid) if oid == OID_PKCS1_SHA512WITHRSA || oid == OID_SIG_ECDSA_WITH_SHA512 => {
-            Sha512::digest(certificate).to_vec()
-        }
-        _ => Sha256::digest(certificate).to_vec(),
+    let algorithm = parse_x509_certificate(certificate).map(|(_, own)| own.signature_algorithm).ok();
+    let oid = algorithm.as_ref().map(|algorithm| match SignatureAlgorithm::try_from(algorithm) {
+        Ok(SignatureAlgorithm::RSASSA_PSS(parameters)) => parameters.hash_algorithm_oid().to_owned(),
+        _ => algorithm.algorithm.to_owned(),
+    });
+    let is_among = |oids: &[Oid<'_>]| oid.as_ref().is_some_and(|oid| oids.contains(oid));
+    if is_among(&[OID_PKCS1_SHA384WITHRSA, OID_SIG_ECDSA_WITH_SHA384, OID_NIST_HASH_SHA384]) {
+        Sha384::digest(certificate).to_vec()
+    } else if is_among(&[OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA512, OID_NIST_HASH_SHA512, OID_SIG_ED25519]) {
+        Sha512::digest(certificate).to_vec()
+    } else {
+        Sha256::digest(certificate).to_vec()
     }
 }

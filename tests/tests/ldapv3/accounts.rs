@@ -3,6 +3,9 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bindery_model::password::ScramSecret;
 use bindery_tests::client::{Asked, Client, search};
 use bindery_tests::process::{ClusterOptions, Node, SUFFIX};
 use bindery_tests::support::{
@@ -97,6 +100,31 @@ fn the_log_names_who_was_refused_and_a_proxy_asks_who_it_is_without_a_quorum() {
     others.iter_mut().for_each(Node::kill);
     eventually(node, |node| !text(&node.admin(&["status"])).contains("is the leader"));
     who(&mut admin(node), "u2").ok();
+}
+
+#[test]
+fn scram_counts_only_a_wrong_proof_as_a_wrong_password() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    set(node, "password.scheme", "{SCRAM-SHA-256}");
+    set_policy(node, "pwdLockout: TRUE\npwdMaxFailure: 1\n");
+    let rehash = || drop(change_password(&mut admin(node), &dn("u0"), "pencil").unwrap().ok());
+    let login = |password: &str, header: &str, meanwhile: &dyn Fn()| {
+        let mut client = Client::connect(node.ldap).unwrap();
+        let challenge = client.sasl("SCRAM-SHA-256", b"n,,n=u0,r=abc").unwrap().is(14).value.unwrap();
+        let challenge = String::from_utf8(challenge).unwrap();
+        let [nonce, salt, iterations] = [0, 1, 2].map(|at| &challenge.split(',').nth(at).unwrap()[2..]);
+        let last = format!("c={},r={nonce}", STANDARD.encode(header));
+        let (salt, signed) = (STANDARD.decode(salt).unwrap(), format!("n=u0,r=abc,{challenge},{last}"));
+        let proof =
+            ScramSecret::client_proof(password.as_bytes(), &salt, iterations.parse().unwrap(), signed.as_bytes());
+        meanwhile();
+        client.sasl("SCRAM-SHA-256", format!("{last},p={}", STANDARD.encode(proof)).as_bytes()).unwrap().code
+    };
+    rehash();
+    assert_eq!([login("pencil", "n,,", &rehash), login("pencil", "n,,", &|| ())], [49, 0]);
+    assert_eq!([login("pencil", "n,,another channel", &|| ()), login("pencil", "n,,", &|| ())], [49, 0]);
+    assert_eq!([login("wrong", "n,,", &|| ()), login("pencil", "n,,", &|| ())], [49, 49]);
 }
 
 #[test]

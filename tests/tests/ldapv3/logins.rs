@@ -129,6 +129,13 @@ pub fn external(site: &mut Site<'_>) {
     set(site.node, "authz.regexp", &rules);
     succeeds(&by_certificate(site, Some("viewer")), &format!("dn:{}", site.dn("bob")));
     succeeds(&by_socket(site), &format!("dn:{}", site.dn("cy")));
+    // The rules also map a DN that a client asks for.
+    for asked in [format!("gidNumber={gid}+uidNumber={uid},cn=peercred,cn=external,cn=auth"), site.dn("cy")] {
+        let output = site.ldapwhoami(&socket_url(site.node), &["-Y", "EXTERNAL", "-X", &format!("dn:{asked}")], None);
+        succeeds(&output, &format!("dn:{}", site.dn("cy")));
+    }
+    let as_viewer = ["-Y", "EXTERNAL", "-X", "dn:cn=viewer"];
+    fails(&site.ldapwhoami(&socket_url(site.node), &as_viewer, None), "(50)");
     site.node.admin_ok(&["account", "lock", &site.dn("bob")]);
     fails(&by_certificate(site, Some("viewer")), "(49)");
 
@@ -193,6 +200,10 @@ pub fn scram(site: &mut Site<'_>) {
 
 pub fn scram_plus(site: &mut Site<'_>) {
     by_password(site, &ldaps(site), &["-Y", "SCRAM-SHA-256-PLUS", "-o", "sasl_cbinding=tls-endpoint"]);
+    // Another kind of binding is no wrong password.
+    let (uid, mut options) = (site.uid("ann"), vec!["-Y", "SCRAM-SHA-256-PLUS", "-w", "pencil"]);
+    options.extend(["-U", &uid, "-o", "sasl_cbinding=tls-unique", "-o", "tls_cipher_suite=NORMAL:-VERS-TLS1.3"]);
+    fails(&site.ldapwhoami(&ldaps(site), &options, None), "the channel binding");
     // This client could bind to the channel, so somebody has removed the mechanism from the list.
     let mut client = Client::ldaps(site.node.ldaps, &site.certificates.join("ca.crt")).unwrap();
     client.sasl("SCRAM-SHA-256", b"y,,n=nobody,r=abc").unwrap().is(49);

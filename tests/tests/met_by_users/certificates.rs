@@ -84,6 +84,28 @@ fn u26_a_glued_chain_in_the_wrong_order_is_sent_whole_with_p521_keys() {
     assert!(Client::ldaps(node.ldaps, &node.directory.join("root.crt")).is_err());
 }
 
+#[test]
+fn scram_binds_to_a_certificate_with_any_signature() {
+    let pss = "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest";
+    for (key, signing) in
+        [("rsa:2048", format!("-sha384 {pss}")), ("rsa:2048", format!("-sha512 {pss}")), ("ed25519", "-days 9".into())]
+    {
+        let mut cluster = ProcessCluster::prepare(single());
+        let node = &mut cluster.nodes[0];
+        openssl(node, &format!("req -x509 -newkey {key} -nodes -keyout root.key -subj /CN=root -out root.crt"));
+        issue(node, "host", &format!("{LEAF} -CA root.crt -CAkey root.key {signing}"));
+        let [cert, key, ca] = ["host.crt", "host.key", "root.crt"].map(|name| node.directory.join(name));
+        start_with_ldaps(node, &format!("cert = {cert:?}\nkey = {key:?}"));
+        cluster.wait_ready(patience());
+        let node = &cluster.nodes[0];
+        node.admin_ok(&["config", "set", "password.scheme", "{SCRAM-SHA-256}"]);
+        load(node, &format!("{TOP}{}", person("ann", "pencil")));
+        let mut login = Command::new("ldapwhoami");
+        login.args("-Y SCRAM-SHA-256-PLUS -o sasl_cbinding=tls-endpoint -U ann -w pencil -H".split(' '));
+        succeeds(&login.arg(format!("ldaps://{}", node.ldaps)).env("LDAPTLS_CACERT", ca).output().unwrap(), "uid=ann");
+    }
+}
+
 fn status(node: &Node, ca: &[u8], cert: &[u8], key: &[u8]) -> Output {
     let [ca, cert, key] = [file(node, "my.ca", ca), file(node, "my.crt", cert), file(node, "my.key", key)];
     bindery(&["status", "--endpoint", &node.grpc.to_string(), "--ca", &ca, "--cert", &cert, "--key", &key])

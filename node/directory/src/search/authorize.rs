@@ -34,6 +34,24 @@ impl ReadView {
         })
     }
 
+    /// Returns the identity that an authzId asks for. As in slapd, `authz.regexp` also maps a DN,
+    /// such as the subject of a certificate. Here it does so only from no entry to an account.
+    ///
+    /// # Errors
+    /// Fails like [`ReadView::named_by`] and [`ReadView::identity_of`].
+    pub fn identity_asked_for(&self, authz_id: &str, mechanism: &str) -> Result<Identity, OpError> {
+        let dn = self.named_by(authz_id, mechanism)?;
+        let named = self.identity_of(&dn, true)?;
+        if authz_id.get(..3).is_some_and(|kind| kind.eq_ignore_ascii_case("dn:"))
+            && let Identity::External { .. } = named
+            && let mapped @ (Identity::User { .. } | Identity::Admin) =
+                self.identity_of(&self.mapped(&Name::parse(&dn, self.schema())?.dn)?, true)?
+        {
+            return Ok(mapped);
+        }
+        Ok(named)
+    }
+
     /// Returns the identity of a SASL EXTERNAL client that has proved `name`.
     ///
     /// # Errors

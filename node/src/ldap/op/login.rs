@@ -170,7 +170,13 @@ pub(super) async fn try_password(
             (decoy.account, &decoy.passwords, decoy.has_policy)
         }
     };
-    let is_open = !locked && !matches!(tried, Account::Unknown(_)) && !matches!(proof, Proof::Unverifiable);
+    let is_verifiable = match proof {
+        // A rehash may have replaced the value since the challenge.
+        Proof::Knows(Some(value)) => stored.iter().any(|own| own == value),
+        Proof::Unverifiable => false,
+        _ => true,
+    };
+    let is_open = !locked && !matches!(tried, Account::Unknown(_)) && is_verifiable;
     let from = connection.link.peer.map(|peer| peer.ip());
     let attempt = Attempt { account: tried, source: from.map_or(0, source_of), last };
     let throttles = || server.reads.latest().settings().in_force().throttles_guessing;

@@ -67,7 +67,7 @@ pub(super) fn authorized(connection: &Connection, view: &ReadView, authz_id: &st
     let mechanism = connection.mechanism.map_or("simple", |mechanism| mechanism.name());
     let other = match authz_id.split_once(':').map(|(kind, _)| kind.to_ascii_lowercase()).as_deref() {
         _ if authz_id.is_empty() => Ok(Identity::Anonymous),
-        Some("dn" | "u") => view.named_by(authz_id, mechanism).and_then(|dn| view.identity_of(&dn, true)),
+        Some("dn" | "u") => view.identity_asked_for(authz_id, mechanism),
         _ => return Err(Answer::authorization_denied("an authorization identity is dn:DN or u:NAME")),
     };
     match other {
