@@ -285,15 +285,18 @@ fn a_typing_error_in_a_filter_is_reported() {
 }
 
 #[test]
-fn heimdals_keys_are_reported_until_a_rule_hides_them() {
+fn the_keys_of_other_servers_are_reported_until_a_rule_hides_them() {
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];
-    let schema = "attributetype ( 1.3.6.1.4.1.5322.10.1.10 NAME 'krb5Key' SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )";
-    node.admin_ok(&["schema", "add", &file(node, "hdb.schema", schema)]);
-    load(node, &format!("dn: cn=kdc,{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\nkrb5Key: x\n"));
-    has(&node.finding("access rules").to_string(), "every account read the password hashes in krb5Key");
-    succeeds(&set_rules(node, &format!("access to attrs=krb5Key by * none\n{HIDE_PASSWORDS}")), "");
-    assert_eq!(node.finding("access rules")["level"], "ok");
+    for name in ["krb5Key", "ipatokenOTPkey", "oathSecret"] {
+        let schema = format!("attributetype ( {name}-oid NAME '{name}' SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )");
+        node.admin_ok(&["schema", "add", &file(node, "keys.schema", schema)]);
+        load(node, &format!("dn: cn={name},{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\n{name}: x\n"));
+        has(&node.finding("access rules").to_string(), &format!("every account read the password hashes in {name}"));
+        let rules = format!("access to attrs={name} by * none\n{}", node.admin_ok(&["access", "show"]));
+        succeeds(&set_rules(node, &rules), "");
+        assert_eq!(node.finding("access rules")["level"], "ok");
+    }
 }
 
 #[test]

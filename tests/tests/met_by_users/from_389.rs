@@ -82,3 +82,25 @@ fn a_mirror_warns_if_it_deletes_the_default_policy() {
     set_policy(node, "pwdLockout: TRUE\n");
     has(&mirror(node, ""), "no policy is in force");
 }
+
+#[test]
+fn an_import_implies_the_rules_whose_lack_schema_add_warns_about() {
+    let cluster = loaded(single(), TOP);
+    let node = &cluster.nodes[0];
+    let define = |name: &str, rule: &str| {
+        let definition = format!("( {name}-oid NAME '{name}' {rule} SYNTAX 1.3.6.1.4.1.1466.115.121.1.26 )");
+        file(
+            node,
+            "own.ldif",
+            format!("dn: cn=schema\nchangetype: modify\nadd: attributeTypes\nattributeTypes: {definition}\n"),
+        )
+    };
+    succeeds(&node.admin(&["schema", "add", &define("script", "")]), "script: it has no EQUALITY");
+    node.admin_ok(&["schema", "drop", "script"]);
+    for (name, rule) in [("script", ""), ("team", "EQUALITY caseIgnoreIA5Match")] {
+        let out = node.directory.join(name);
+        node.admin_ok(&["import-openldap", &define(name, rule), "--apply", "--out", out.to_str().unwrap()]);
+    }
+    load(node, &format!("dn: cn=a,{SUFFIX}\n{CLASSES}script: logon.bat\nteam: Admins\n"));
+    assert_eq!(found(node, "(&(script=logon.bat)(script=log*)(team=admins)(team=adm*))"), Some(1));
+}

@@ -209,6 +209,10 @@ fn common_mistakes_get_advice_in_both_kinds_of_load() {
         (record("a", "seeAlso;range=1500-*: cn=a"), "export all parts"),
         (record("a", "telephoneNumber: 555\u{a0}"), "(U+00A0)"),
         (record("a", "nsUniqueId: 1"), "bindery schema add"),
+        (record("a", "objectClass: mozillaAbPersonAlpha"), "bindery schema add"),
+        (record("a", "modifytimestamp: 0"), "remove the line"),
+        (record("a", "ds-pwp-account-disabled: true"), "nsAccountLock: TRUE"),
+        ("dn: cn=a,mail=a@example.com\nobjectClass: device\n".to_owned(), "below an existing suffix"),
         (record("b", "telephoneNumber: 555 #12"), "use only letters, digits"),
         (record("c", "telephoneNumber: 555\u{2013}12"), "(U+2013)"),
     ];
@@ -219,6 +223,16 @@ fn common_mistakes_get_advice_in_both_kinds_of_load() {
         if !before.is_empty() {
             load(node, before);
         }
+    }
+}
+
+#[test]
+fn a_dry_run_names_every_unknown_attribute_and_the_accounts_that_opendj_has_disabled() {
+    let cluster = ProcessCluster::start(single());
+    let lines = "uidNumber: 1\netag: 1\nds-sync-hist: 1\nds-sync-hist: 2\nds-pwp-account-disabled: true\n";
+    let output = try_load(&cluster.nodes[0], format!("{TOP}{}", account(lines)), &["--dry-run"]);
+    for part in ["the schema lacks etag (1 value,", "lacks ds-sync-hist (2 values,", "has no effect in 1 account"] {
+        fails(&output, part);
     }
 }
 

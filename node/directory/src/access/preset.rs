@@ -28,6 +28,15 @@ pub const PASSWORD_ATTRIBUTES: [&str; 13] = [
 pub(crate) const FOREIGN_SECRETS: [&str; 6] =
     ["krb5Key", "ipaNTHash", "passwordHistory", "ntUserNtPassword", "netscapeReversiblePassword", "nsSymmetricKey"];
 
+/// The seeds of one-time passwords in FreeIPA and slapd, and FreeIPA's RADIUS secrets. They are
+/// apart from [`FOREIGN_SECRETS`], because that list affects what apply writes to the history.
+const TOKEN_SECRETS: [&str; 3] = ["ipatokenOTPkey", "ipatokenRadiusSecret", "oathSecret"];
+
+/// Returns the names of the secrets that the presets do not hide.
+pub(crate) fn unhidden_secrets() -> impl Iterator<Item = &'static str> {
+    FOREIGN_SECRETS.into_iter().chain(TOKEN_SECRETS)
+}
+
 /// Users may write this many of the leading [`PASSWORD_ATTRIBUTES`] in their own entry.
 const OWN_PASSWORDS: usize = 5;
 
@@ -36,7 +45,8 @@ const OWN_PASSWORDS: usize = 5;
 pub fn is_secret(schema: &Schema, description: &[u8]) -> bool {
     let name = description.split(|byte| *byte == b';').next().unwrap_or_default();
     let Some(id) = schema.attribute_id(name) else { return true };
-    let mut passwords = PASSWORD_ATTRIBUTES.iter().chain(&FOREIGN_SECRETS).filter_map(|name| schema.attribute(name));
+    let mut passwords =
+        PASSWORD_ATTRIBUTES.into_iter().chain(unhidden_secrets()).filter_map(|name| schema.attribute(name));
     passwords.any(|password| schema.subtypes(password.id).contains(&id))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::access::{
-    AccessRules, Asker, FOREIGN_SECRETS, Identity, Lookup, PASSWORD_ATTRIBUTES, Peer, Rights, Subject, Table,
+    AccessRules, Asker, Identity, Lookup, PASSWORD_ATTRIBUTES, Peer, Rights, Subject, Table, unhidden_secrets,
 };
 use crate::error::DirectoryError;
 use crate::settings::{ProxyPolicy, Settings};
@@ -40,7 +40,7 @@ fn shows(table: &Table, attribute: &AttributeType) -> bool {
 impl ReadView {
     /// Returns whether the schema has secret attributes that the presets do not hide.
     pub fn has_foreign_secrets(&self) -> bool {
-        FOREIGN_SECRETS.iter().any(|name| self.schema().attribute(name).is_some())
+        unhidden_secrets().any(|name| self.schema().attribute(name).is_some())
     }
 
     /// Returns the worst exposure of password hashes under the access rules of `settings`.
@@ -135,7 +135,7 @@ impl ReadView {
     ) -> Result<Option<(&AttributeType, String)>, DirectoryError> {
         let peer = Peer::stranger();
         let asker = Asker::new(rules, identity, self.lookup_under(settings, &peer));
-        let secrets = PASSWORD_ATTRIBUTES.iter().chain(&FOREIGN_SECRETS);
+        let secrets = PASSWORD_ATTRIBUTES.into_iter().chain(unhidden_secrets());
         let secrets: Vec<_> = secrets.filter_map(|name| self.config.schema.attribute(name)).collect();
         let Some(&password) = secrets.first().filter(|_| asker.may_anywhere(Rights::READ)) else { return Ok(None) };
         // Test a hypothetical entry first, since the real ones may be loaded later. Rules that

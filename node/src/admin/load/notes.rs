@@ -19,6 +19,9 @@ const SLOW_ENTRIES_MIN: u64 = 1_000;
 pub const RANGE_ADVICE: &str =
     "Active Directory marks a part of a long list this way, so export all parts and remove the option";
 
+/// How OpenDJ and its relatives disable an account.
+pub const OPENDJ_DISABLED: &str = "ds-pwp-account-disabled";
+
 /// Something that the user should know about a value.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Remark {
@@ -38,6 +41,10 @@ pub enum Remark {
     Pairing(Doubt),
     /// 389 Directory Server gives a line a meaning that Bindery does not.
     From389(Peculiarity),
+    /// [`OPENDJ_DISABLED`] is true.
+    DisabledInOpenDj,
+    /// The schema lacks this attribute. A refusal names only the first one of its entry.
+    UnknownAttribute(String),
 }
 
 /// Counts remarks, and remembers the first line of each.
@@ -97,6 +104,14 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
         Remark::From389(peculiarity) => {
             let (what, advice) = peculiarity.explain();
             format!("warning: this export of 389 has {what} ({count}, first in line {line}); {advice}")
+        }
+        Remark::DisabledInOpenDj => format!(
+            "warning: {OPENDJ_DISABLED} has no effect in {} (first in line {line}); to keep them from logging in, use \
+             \"bindery account lock\"",
+            counted(count, "account", "accounts")
+        ),
+        Remark::UnknownAttribute(name) => {
+            format!("the schema lacks {name} ({}, first in line {line})", counted(count, "value", "values"))
         }
         Remark::UnusablePassword(scheme) if scheme == "SASL" => format!(
             "warning: {} with {{SASL}} will not work (first in line {line}) unless ldap.pass_through names a server on every node",

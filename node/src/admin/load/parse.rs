@@ -14,7 +14,7 @@ use bindery_model::schema::Schema;
 
 use super::from_389::Peculiarity;
 use super::job::{ClearPolicy, Options};
-use super::notes::{RANGE_ADVICE, Remark};
+use super::notes::{OPENDJ_DISABLED, RANGE_ADVICE, Remark};
 use super::progress::{Counters, Problem};
 use super::rebase::Rebase;
 use crate::host::time::now_s;
@@ -146,6 +146,12 @@ impl<'a> Interpreter<'a> {
             if line.description.bytes().any(|byte| byte == b';') {
                 self.note_unknown_options(line);
             }
+            if line.description.eq_ignore_ascii_case(OPENDJ_DISABLED) && line.value.eq_ignore_ascii_case(b"true") {
+                self.counters.remarks.add(Remark::DisabledInOpenDj, line.line);
+            }
+            if self.options.dry_run {
+                self.note_unknown_attribute(line);
+            }
             if !names(line.description, USER_PASSWORD) {
                 continue;
             }
@@ -167,6 +173,13 @@ impl<'a> Interpreter<'a> {
             Counters::add(&self.counters.new_accounts, 1);
         }
         Ok(Lines { line: first_line, dn, lines, clear })
+    }
+
+    fn note_unknown_attribute(&self, line: &AttributeLine<'_>) {
+        let name = line.description.split(';').next().unwrap_or_default();
+        if self.schema.attribute(name).is_none() {
+            self.counters.remarks.add(Remark::UnknownAttribute(name.chars().take(NAME_CHARS_MAX).collect()), line.line);
+        }
     }
 
     /// A load accepts any option, so that every dump can be loaded again.

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::notes::Remarks;
+use super::notes::{OPENDJ_DISABLED, Remarks};
 use crate::admin::convert;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
@@ -119,6 +119,18 @@ impl Problem {
         let advice = match error.kind {
             OpErrorKind::InvalidDnSyntax if Dn::parse(&dn).is_err() => ESCAPE,
             OpErrorKind::InvalidAttributeSyntax if error.diagnostic.ends_with("not a DN") => ESCAPE,
+            OpErrorKind::UndefinedAttributeType if error.diagnostic.to_ascii_lowercase().contains(OPENDJ_DISABLED) => {
+                "; if it is true, replace it with \"nsAccountLock: TRUE\", or the account can log in"
+            }
+            OpErrorKind::NoGlobalSuperiorKnowledge => ", or put the entry below an existing suffix",
+            _ if error.diagnostic.starts_with("object class") && error.diagnostic.ends_with("in the schema") => {
+                "; correct it, or define it with \"bindery schema add\""
+            }
+            OpErrorKind::InvalidAttributeSyntax
+                if ["createTimestamp", "modifyTimestamp"].iter().any(|own| error.diagnostic.contains(own)) =>
+            {
+                "; remove the line, and the load sets the time"
+            }
             OpErrorKind::UndefinedAttributeType => "; correct or remove it, or define it with \"bindery schema add\"",
             OpErrorKind::InvalidAttributeSyntax if error.diagnostic.ends_with("not printable") => {
                 "; use only letters, digits, spaces and '()+,-./:=?"

@@ -4,7 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use bindery_model::dn::{Ava, Dn};
-use bindery_model::ldif::{Change, Content, LdifErrorKind, Reader};
+use bindery_model::ldif::{AttributeLine, Change, Content, LdifErrorKind, ModSpec, Reader};
+use bindery_model::modify::ModOp;
 
 use super::directives::{Directive, Files, Location, Origin, ReadError, push};
 
@@ -183,11 +184,14 @@ fn read_entries(
                 "{dn} is not part of slapd's configuration (the output of \"slapcat -n 0\"); entries are for \"bindery load\""
             )));
         }
-        let (Content::Entry(mut lines) | Content::Change { change: Change::Add(mut lines), .. }) = record.content
-        else {
-            return Err(fail(
-                "this is a change record; export the full configuration with \"slapcat -n 0\"".to_owned(),
-            ));
+        let mut lines = match record.content {
+            Content::Entry(lines) | Content::Change { change: Change::Add(lines), .. } => lines,
+            Content::Change { change: Change::Modify(changes), .. } if from_389 => added_lines(changes)
+                .ok_or_else(|| fail("this record changes definitions; keep only its \"add:\" parts".to_owned()))?,
+            Content::Change { .. } => {
+                let problem = "this is a change record; export the full configuration with \"slapcat -n 0\"";
+                return Err(fail(problem.to_owned()));
+            }
         };
         let origin = match steps.as_slice() {
             _ if from_389 => Origin::Schema389,
@@ -219,6 +223,18 @@ fn read_entries(
 /// A schema file of 389 Directory Server has a single entry with this DN.
 fn is_389(dn: &str) -> bool {
     dn.trim().eq_ignore_ascii_case("cn=schema")
+}
+
+/// Returns the values of a modify record as lines, if it only adds them.
+fn added_lines(changes: Vec<ModSpec<'_>>) -> Option<Vec<AttributeLine<'_>>> {
+    let mut lines = Vec::new();
+    for (group, ModSpec { line, op, description, values }) in (0..).zip(changes) {
+        if op != ModOp::Add {
+            return None;
+        }
+        lines.extend(values.into_iter().map(|value| AttributeLine { line, group, description, value }));
+    }
+    Some(lines)
 }
 
 /// Describes an LDIF error without quoting the input, which may be part of a password.

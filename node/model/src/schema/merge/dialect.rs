@@ -34,25 +34,47 @@ pub(super) fn from_389(def: &mut Def, schema: &Schema) {
     }
 }
 
-/// 389 compares values by their syntax if the definition names no rule.
+/// Warns about a new definition that 389 and OpenDJ would compare by its syntax. Opaque values
+/// commonly have no rule in any server.
+pub(super) fn missing_rule(def: &Def) -> Option<&'static str> {
+    let Def::Attribute(def) = def else { return None };
+    let is_comparable = family_of_syntax(def).is_some_and(|family| family != "octetString");
+    (def.superior.is_none() && def.equality.is_none() && is_comparable).then_some(
+        "it has no EQUALITY, so filters cannot match its values; for a file of 389 or OpenDJ, run \"bindery schema drop\" \
+         before you load entries, and use \"bindery import-openldap\"",
+    )
+}
+
+/// Returns what the names of the usual matching rules for an attribute's syntax begin with.
+fn family_of_syntax(def: &AttributeDef) -> Option<&'static str> {
+    Some(match Syntax::from_oid(def.syntax.as_deref()?)? {
+        Syntax::DirectoryString | Syntax::PrintableString => "caseIgnore",
+        Syntax::Ia5String => "caseExactIA5",
+        Syntax::TelephoneNumber => "telephoneNumber",
+        Syntax::NumericString => "numericString",
+        Syntax::Integer => "integer",
+        Syntax::GeneralizedTime => "generalizedTime",
+        Syntax::DistinguishedName => "distinguishedName",
+        Syntax::Boolean => "boolean",
+        Syntax::OctetString => "octetString",
+        _ => return None,
+    })
+}
+
+/// 389 compares values by their syntax wherever the definition names no rule. Here, the other
+/// rules must treat case as the equality rule does.
 fn imply_rules(def: &mut AttributeDef) {
-    let (family, is_ordered, has_substrings) = match def.syntax.as_deref().and_then(Syntax::from_oid) {
-        Some(Syntax::DirectoryString | Syntax::PrintableString) => ("caseIgnore", true, true),
-        Some(Syntax::Ia5String) => ("caseExactIA5", false, true),
-        Some(Syntax::TelephoneNumber) => ("telephoneNumber", false, true),
-        Some(Syntax::NumericString) => ("numericString", true, true),
-        Some(Syntax::Integer) => ("integer", true, false),
-        Some(Syntax::GeneralizedTime) => ("generalizedTime", true, false),
-        Some(Syntax::DistinguishedName) => ("distinguishedName", false, false),
-        Some(Syntax::Boolean) => ("boolean", false, false),
-        Some(Syntax::OctetString) => ("octetString", false, false),
-        _ => return,
+    const ORDERED: [&str; 5] = ["caseIgnore", "caseExact", "numericString", "integer", "generalizedTime"];
+    const WITH_SUBSTRINGS: [&str; 6] =
+        ["caseIgnore", "caseExact", "caseIgnoreIA5", "caseExactIA5", "telephoneNumber", "numericString"];
+    let Some(family) = family_of_syntax(def) else { return };
+    let equality = def.equality.get_or_insert_with(|| format!("{family}Match"));
+    let rule = |families: &[&str], kind: &str| {
+        let family = families.iter().find(|own| equality.eq_ignore_ascii_case(&format!("{own}Match")))?;
+        Some(format!("{family}{kind}Match"))
     };
-    let equality = format!("{family}Match");
-    if def.equality.get_or_insert_with(|| equality.clone()).eq_ignore_ascii_case(&equality) {
-        def.ordering = def.ordering.take().or(is_ordered.then(|| format!("{family}OrderingMatch")));
-        def.substring = def.substring.take().or(has_substrings.then(|| format!("{family}SubstringsMatch")));
-    }
+    def.ordering = def.ordering.take().or_else(|| rule(&ORDERED, "Ordering"));
+    def.substring = def.substring.take().or_else(|| rule(&WITH_SUBSTRINGS, "Substrings"));
 }
 
 /// 389 ignores the kind of a class, and its own entries combine structural classes freely.

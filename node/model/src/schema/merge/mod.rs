@@ -42,7 +42,7 @@ pub struct Merged {
     pub kind: DefinitionKind,
     pub name: String,
     pub verdict: Verdict,
-    /// A minor difference in which the existing definition prevails.
+    /// A minor difference in which the existing definition prevails, or a likely mistake.
     pub caveat: Option<&'static str>,
 }
 
@@ -168,9 +168,10 @@ impl Merge {
                 if mode == MergeMode::Import389 {
                     dialect::from_389(&mut def, &self.schema);
                 }
+                let caveat = dialect::missing_rule(&def).filter(|_| !is_import);
                 let pending = vec![Pending { line: 0, number: None, def }];
                 self.schema.add_all(pending, &mut Added::default()).map_err(|error| error.problem)?;
-                (Verdict::Added, None)
+                (Verdict::Added, caveat)
             }
         };
         if Known::find(&self.schema, kind, &name).is_some_and(|known| known.oid != oid) {
