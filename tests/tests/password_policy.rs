@@ -344,6 +344,29 @@ fn safe_modify_accepts_an_old_password_stored_in_cleartext() {
 }
 
 #[test]
+fn portals_recognise_refusals_and_can_lock_a_hash() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let mut admin = govern(node, &[("pwdInHistory", &["3"]), ("pwdCheckQuality", &["1"]), ("pwdMinLength", &["8"])]);
+    add_person(&mut admin, "portal");
+    let rules = format!("access to * by self write by dn.exact=uid=portal,{SUFFIX} write by * auth\n");
+    node.admin_ok(&["access", "set", &file(node, "rules", rules), "--force"]);
+    let mut portal = Client::bound(node.ldap, &format!("uid=portal,{SUFFIX}"), RIGHT).unwrap();
+    let set = |client: &mut Client, value: &str| client.modify(ADA, &[(Replace, "userPassword", &[value])]).unwrap();
+    for (password, text) in [("short", "Password fails quality checking policy"), (RIGHT, "Password is in history")] {
+        let refusal = set(&mut portal, password).is(19).diagnostic;
+        assert!(refusal.starts_with(text), "{refusal}");
+    }
+    let found = admin.search(&search(ADA, "(uid=*)").attributes(&["userPassword"])).unwrap().ok();
+    let hash = found.entries[0].values("userPassword").remove(0);
+    for (value, code) in [(&hash.replace('}', "}!"), 49), (&hash, 0)].repeat(2) {
+        set(&mut portal, value).ok();
+        bind(node, ADA, RIGHT).is(code);
+    }
+    set(&mut Client::bound(node.ldap, ADA, RIGHT).unwrap(), &hash).is(19);
+}
+
+#[test]
 fn password_changes_must_satisfy_the_policy() {
     let cluster = ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() });
     let node = &cluster.nodes[0];

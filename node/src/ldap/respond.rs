@@ -408,7 +408,23 @@ impl From<PasswordRefusal> for Answer {
             }
             PasswordRefusal::InHistory => PasswordPolicyError::PasswordInHistory,
         };
-        Answer::from(OpError::from(refusal)).with_password_error(error)
+        Answer::from(OpError::from(refusal)).refusing_password(error)
+    }
+}
+
+impl Answer {
+    /// Puts slapd's wording first, because portals such as Authelia look for it.
+    fn refusing_password(mut self, error: PasswordPolicyError) -> Answer {
+        let usual = match error {
+            PasswordPolicyError::PasswordTooYoung => "Password is too young to change",
+            PasswordPolicyError::PasswordInHistory => "Password is in history of old passwords",
+            PasswordPolicyError::PasswordTooShort
+            | PasswordPolicyError::PasswordTooLong
+            | PasswordPolicyError::InsufficientPasswordQuality => "Password fails quality checking policy",
+            _ => return self.with_password_error(error),
+        };
+        self.diagnostic = format!("{usual}: {}", self.diagnostic);
+        self.with_password_error(error)
     }
 }
 
@@ -442,7 +458,7 @@ impl From<BarrierError> for Answer {
 impl From<BrokenRule> for Answer {
     fn from(rule: BrokenRule) -> Answer {
         Answer::new(ResultCode::CONSTRAINT_VIOLATION, rule.to_string())
-            .with_password_error(PasswordPolicyError::InsufficientPasswordQuality)
+            .refusing_password(PasswordPolicyError::InsufficientPasswordQuality)
     }
 }
 

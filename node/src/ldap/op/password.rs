@@ -397,7 +397,8 @@ pub(super) async fn judge_new(
     for value in new {
         let known = match password::clear_of(value) {
             Some(clear) => connection.passwords().verify(&used, clear).await?,
-            None => used.contains(value),
+            // Account managers lock a hash with a "!", and later write the same one back.
+            None => by_owner && used.contains(value),
         };
         if known {
             return Err(PasswordRefusal::InHistory.into());
