@@ -119,7 +119,7 @@ impl Follower {
                 SyncInfo::NewCookie(cookie) => (None, Some(cookie)),
                 SyncInfo::RefreshDelete { cookie, refresh_done: true } => (Some(Event::DeletePhaseDone), cookie),
                 SyncInfo::RefreshPresent { cookie, refresh_done: true } => (Some(Event::PresentPhaseDone), cookie),
-                SyncInfo::SyncIdSet { cookie, refresh_deletes: true, uuids } => {
+                SyncInfo::SyncIdSet { cookie: cookie @ Some(_), refresh_deletes: true, uuids } => {
                     (Some(Event::Gone(uuids.iter().count())), cookie)
                 }
                 other => panic!("unexpected {other:?}"),

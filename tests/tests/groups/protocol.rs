@@ -172,6 +172,19 @@ fn a_persistent_search_reports_the_requested_types_of_change() {
 }
 
 #[test]
+fn a_deletion_by_uuid_within_a_log_entry_repeats_the_last_cookie() {
+    let (_cluster, mut writer, mut follower) = start(1);
+    let group = format!("cn=staff,{SUFFIX}");
+    writer.add(&group, &[("objectClass", &["groupOfNames"]), ("member", &[&dn("a"), &dn("c")])]).unwrap().ok();
+    replace(&mut writer, "b", "manager", &dn("a"));
+    let id = follower.follow(&search(SUFFIX, &format!("(memberOf={group})")));
+    let before = follower.cookie.clone();
+    writer.delete(&dn("a")).unwrap().ok();
+    follower.expect(id, [Gone(1)]);
+    assert_eq!(follower.cookie, before);
+}
+
+#[test]
 fn a_follower_sees_only_what_it_may_read() {
     let (cluster, mut writer, mut follower) = start(1);
     let rules = "access to attrs=userPassword,mail by anonymous auth\n\

@@ -284,7 +284,10 @@ impl Follower {
                     (_, Protocol::Sync { cookie, .. }) => {
                         let csns = CsnRange::new(cookie.mark, at);
                         // A cookie covers a whole log entry, so it comes with the last change.
-                        let cookie = (at == at.mark.end()).then(|| cookie.advance(at.mark));
+                        // A set of UUIDs repeats the last one, or go-ldap cannot decode it.
+                        let repeated = cookie.mark.filter(|_| matches!(update, Update::Left { dn: "" }));
+                        let mark = if at == at.mark.end() { Some(at.mark) } else { repeated };
+                        let cookie = mark.map(|mark| cookie.advance(mark));
                         let subject = (record, view.binary_uuid(&record.uuid));
                         notify::sync_update(
                             view,
