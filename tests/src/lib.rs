@@ -14,6 +14,9 @@ pub mod ports;
 pub mod process;
 pub mod proxy;
 pub mod sim;
+mod skip;
 pub mod support;
 pub mod trace;
 pub mod transaction;
+
+pub use skip::skip;

@@ -55,6 +55,17 @@ pub fn assert_preloadable() {
     assert!(is_dynamic, "{} is static, but this test preloads a library: use a plain build", binary().display());
 }
 
+/// Writes `source` to `NAME.c` in `folder`, and compiles it to `NAME.so` for `LD_PRELOAD`.
+pub fn compile_preload(folder: &Path, name: &str, source: &str) {
+    assert_preloadable();
+    let (source_name, library_name) = (format!("{name}.c"), format!("{name}.so"));
+    std::fs::write(folder.join(&source_name), source).expect("the folder is writable");
+    let mut compile = Command::new("cc");
+    compile.args(["-shared", "-fPIC", "-o", &library_name, &source_name, "-ldl"]).current_dir(folder);
+    let output = compile.output().expect("cc runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
 /// Returns the names of the `BINDERY_` variables that the test has inherited.
 fn inherited_variables() -> impl Iterator<Item = String> {
     std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| name.starts_with("BINDERY_"))

@@ -12,6 +12,7 @@ use bindery_tests::disk::SmallDisk;
 use bindery_tests::peons;
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ADMIN_DN, SUFFIX};
+use bindery_tests::skip;
 use bindery_tests::support::fails;
 
 const IMAGE: &str = "bindery:test";
@@ -283,7 +284,7 @@ fn assert_confined(project: &Project) {
 #[test]
 fn the_static_binary_loads_no_module_to_look_up_a_host() {
     if let Err(why) = compose_program() {
-        return eprintln!("SKIPPED: {why}");
+        return skip(why);
     }
     build_image();
     let folder = tempfile::tempdir().expect("temporary directory");
@@ -299,10 +300,10 @@ fn the_static_binary_loads_no_module_to_look_up_a_host() {
 fn u110_one_node_per_machine_survives_the_loss_of_a_machine() {
     let program = match compose_program() {
         Ok(program) => program,
-        Err(why) => return println!("skipped: {why}"),
+        Err(why) => return skip(why),
     };
     if !rustix::process::geteuid().is_root() {
-        return println!("skipped: only root can hand the certificates to the container's user");
+        return skip("only root can hand the certificates to the container's user");
     }
     let [high, low] = free_port().to_be_bytes();
     let address = |node: usize| format!("127.{high}.{low}.{node}");
@@ -346,7 +347,7 @@ fn u110_one_node_per_machine_survives_the_loss_of_a_machine() {
 fn a_cluster_comes_up_by_itself_and_heals() {
     let program = match compose_program() {
         Ok(program) => program,
-        Err(why) => return println!("skipped: {why}"),
+        Err(why) => return skip(why),
     };
     let project = Project::new(program);
     // Provide a schema and entries for the first start.
@@ -413,7 +414,7 @@ fn a_cluster_comes_up_by_itself_and_heals() {
 fn the_operations_in_the_readme_work() {
     let program = match compose_program() {
         Ok(program) => program,
-        Err(why) => return println!("skipped: {why}"),
+        Err(why) => return skip(why),
     };
     let project = Project::new(program);
     peons::people(500, &project.file("ldif/people.ldif"));
@@ -489,7 +490,7 @@ fn the_operations_in_the_readme_work() {
 fn nodes_are_added_removed_and_moved() {
     let program = match compose_program() {
         Ok(program) => program,
-        Err(why) => return println!("skipped: {why}"),
+        Err(why) => return skip(why),
     };
     let project = Project::new(program);
     project.compose(&["up", "-d"]);
@@ -559,7 +560,7 @@ fn a_clock_jumps(project: &Project) {
     let folders = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten();
     let libraries = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
     let Some(library) = libraries.into_iter().find(|path| path.exists()) else {
-        return println!("skipped: a clock jump: libfaketime is not installed (Debian: faketime)");
+        return skip("a clock jump: libfaketime is not installed (Debian: faketime)");
     };
     bindery_tests::process::assert_preloadable();
     let folder = project.file("clock");
@@ -605,7 +606,7 @@ fn a_disk_is_full(project: &Project) {
     let folder = project.file("small");
     let disk = match SmallDisk::mount(folder.clone(), 96) {
         Ok(disk) => disk,
-        Err(why) => return println!("skipped: a full disk: {why}"),
+        Err(why) => return skip(format_args!("a full disk: {why}")),
     };
     std::os::unix::fs::chown(&folder, Some(65532), Some(65532)).expect("root may chown");
     let (volume, small) = ("- data3:/var/lib/bindery", "- ./small:/var/lib/bindery");

@@ -42,7 +42,7 @@ fn without_syncs(calls: &[Call], of: impl Fn(&Path) -> bool) -> Vec<Call> {
 
 #[test]
 fn every_acknowledgement_follows_a_sync_of_the_log() {
-    if !traceable("every_acknowledgement_follows_a_sync_of_the_log") {
+    if !traceable() {
         return;
     }
     let (mut cluster, traces) = traced(1, "");
@@ -78,7 +78,7 @@ fn every_acknowledgement_follows_a_sync_of_the_log() {
 
 #[test]
 fn pipelined_writes_share_their_syncs() {
-    if !traceable("pipelined_writes_share_their_syncs") {
+    if !traceable() {
         return;
     }
     let (mut cluster, traces) = traced(1, "");
@@ -97,7 +97,7 @@ fn pipelined_writes_share_their_syncs() {
 
 #[test]
 fn every_granted_vote_follows_its_sync() {
-    if !traceable("every_granted_vote_follows_its_sync") {
+    if !traceable() {
         return;
     }
     let (mut cluster, traces) = traced(3, "");
@@ -182,7 +182,7 @@ fn uids(address: SocketAddr) -> BTreeSet<String> {
 /// calls, so the test works with any log implementation.
 #[test]
 fn a_disk_that_loses_unsynced_writes_loses_nothing_acknowledged() {
-    if !traceable("a_disk_that_loses_unsynced_writes_loses_nothing_acknowledged") {
+    if !traceable() {
         return;
     }
     let (mut cluster, traces) = traced(1, "");

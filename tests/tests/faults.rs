@@ -10,6 +10,7 @@ use bindery_tests::count::scaled;
 use bindery_tests::counters::{Sight, check_counter};
 use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, ProcessCluster, SUFFIX, signal};
+use bindery_tests::skip;
 use bindery_tests::{support, trace};
 use bindery_wire::extended::PasswordModifyRequest;
 use bindery_wire::oid::extended::{PASSWORD_MODIFY, START_TLS};
@@ -131,7 +132,7 @@ fn a_full_disk_stops_one_node_and_loses_nothing() {
     for node in &cluster.nodes {
         match SmallDisk::mount(node.data(), 64) {
             Ok(disk) => disks.push(disk),
-            Err(why) => return println!("skipped: a_full_disk_stops_one_node_and_loses_nothing: {why}"),
+            Err(why) => return skip(why),
         }
     }
     cluster.nodes.iter_mut().for_each(|node| node.start());
@@ -163,7 +164,7 @@ fn when_all_disks_are_almost_full_only_deletions_are_accepted() {
         match SmallDisk::mount(node.data(), 24) {
             Ok(disk) => disks.push(disk),
             Err(why) => {
-                return println!("skipped: when_all_disks_are_almost_full_only_deletions_are_accepted: {why}");
+                return skip(why);
             }
         }
     }
@@ -222,7 +223,7 @@ fn the_reserve_holds_on_a_disk_that_has_only_the_store_or_the_log() {
         let folder = cluster.nodes[0].data().join(part);
         let _disk = match SmallDisk::mount(folder.clone(), 64) {
             Ok(disk) => disk,
-            Err(why) => return println!("skipped: the_reserve_holds_on_a_disk_that_has_only_the_store: {why}"),
+            Err(why) => return skip(why),
         };
         cluster.nodes[0].start();
         cluster.wait_ready(RECOVERY_TIMEOUT);
@@ -246,7 +247,7 @@ fn the_reserve_holds_on_a_disk_that_has_only_the_store_or_the_log() {
 
 #[test]
 fn a_slow_disk_causes_no_election_or_data_loss() {
-    if !trace::traceable("a_slow_disk_causes_no_election_or_data_loss") {
+    if !trace::traceable() {
         return;
     }
     slow_down_in_turn(ProcessCluster::three(), &[(1, 300), (1, 700)]);

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use bindery_tests::process::binary;
+use bindery_tests::skip;
 
 /// The examples in `LONG_RUNNING` run until interrupted, and must survive for this long.
 const LONG_RUNNING_S: u32 = 5;
@@ -207,7 +208,7 @@ fn every_example_in_the_help_works_as_shown() {
         script.push_str(&step(number, example));
     }
     let Some(output) = on_stage(&beside, &script) else {
-        eprintln!("SKIPPED: this system does not allow user namespaces (unshare --map-root-user --net --mount)");
+        skip("this system does not allow user namespaces (unshare --map-root-user --net --mount)");
         return;
     };
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -12,6 +12,7 @@ use bindery_tests::peons;
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, stop_equal};
 use bindery_tests::proxy::Proxy;
+use bindery_tests::skip;
 
 fn one() -> ProcessCluster {
     ProcessCluster::start(ClusterOptions { nodes: 1, ..ClusterOptions::default() })
@@ -483,7 +484,7 @@ fn a_full_disk_fails_the_load_but_not_the_node() {
     let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 1, extra, ..ClusterOptions::default() });
     // The disk is slightly larger than the log's preallocated space.
     let Some(_disk) = SmallDisk::mount(&cluster.nodes[0].data(), 40) else {
-        println!("skipped: a small disk cannot be mounted here (that takes root)");
+        skip("a small disk cannot be mounted here (that takes root)");
         return;
     };
     cluster.nodes[0].start();

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::peons;
-use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, assert_preloadable};
-use bindery_tests::support::{file, patience, single, succeeds};
+use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX, compile_preload};
+use bindery_tests::support::{patience, single};
 
 const MIB: u64 = 1 << 20;
 const MEMORY_MIB: u64 = 128;
@@ -129,12 +129,9 @@ int sched_getaffinity(int process, size_t bytes, char *set) {
 /// Debian and RHEL use huge pages unasked. Here, the allocator asks for them for its own tables.
 #[test]
 fn the_smallest_node_fits_on_a_machine_with_many_cores_and_huge_pages() {
-    assert_preloadable();
     let mut cluster = ProcessCluster::prepare(ClusterOptions { memory: format!("{MEMORY_MIB}MiB"), ..single() });
     let node = &mut cluster.nodes[0];
-    let mut compile = Command::new("cc");
-    compile.args(["-shared", "-fPIC", "-o", "cores.so", &file(node, "cores.c", MANY_CORES)]);
-    succeeds(&compile.current_dir(&node.directory).output().expect("cc runs"), "");
+    compile_preload(&node.directory, "cores", MANY_CORES);
     let mut command = Command::new("env");
     command.args(["LD_PRELOAD=./cores.so", "_RJEM_MALLOC_CONF=metadata_thp:always"]).current_dir(&node.directory);
     node.start_behind(command);

@@ -11,6 +11,7 @@ use bindery_tests::client::{Client, search};
 use bindery_tests::http::get;
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::skip;
 use bindery_tests::support::{eventually, loaded, metric, people, single};
 use serde_json::Value;
 
@@ -27,7 +28,7 @@ fn has_prometheus() -> bool {
         Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
     });
     if !found {
-        eprintln!("SKIPPED: promtool and prometheus are not installed (Debian's package prometheus)");
+        skip("promtool and prometheus are not installed (Debian's package prometheus)");
     }
     found
 }

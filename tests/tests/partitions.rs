@@ -9,6 +9,7 @@ use bindery_tests::clients::{Clients, UNAVAILABLE, Work};
 use bindery_tests::count::scaled;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
+use bindery_tests::skip;
 use bindery_tests::support::{answers, edit_config, eventually, has};
 use bindery_wire::request::ChangeOperation;
 
@@ -19,11 +20,11 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs `test` on a cluster with TLS and one network namespace per node, and at full size also
 /// without TLS. Prints why if the test is skipped.
-fn apart(name: &str, nodes: usize, test: fn(ProcessCluster)) {
+fn apart(nodes: usize, test: fn(ProcessCluster)) {
     for tls in [true, false].into_iter().take(scaled(1, 2)) {
         let machines = match Machines::new(nodes) {
             Ok(machines) => Some(machines),
-            Err(why) => return println!("skipped: {name}: {why}"),
+            Err(why) => return skip(why),
         };
         let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes, machines, tls, ..ClusterOptions::default() });
         for node in &mut cluster.nodes {
@@ -47,7 +48,7 @@ fn present(address: SocketAddr, dn: &str) -> usize {
 
 #[test]
 fn c2_one_name_on_both_sides_of_a_partition() {
-    apart("c2_one_name_on_both_sides_of_a_partition", 3, |mut cluster| {
+    apart(3, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
@@ -75,7 +76,7 @@ fn c2_one_name_on_both_sides_of_a_partition() {
 
 #[test]
 fn two_of_five_cut_off_refuse_writes_and_strict_reads() {
-    apart("two_of_five_cut_off_refuse_writes_and_strict_reads", 5, |mut cluster| {
+    apart(5, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
@@ -111,7 +112,7 @@ fn two_of_five_cut_off_refuse_writes_and_strict_reads() {
 /// The others need the vote of that follower, which refuses them while it hears the leader.
 #[test]
 fn a_leader_that_reaches_only_one_follower_lets_the_others_elect() {
-    apart("a_leader_that_reaches_only_one_follower_lets_the_others_elect", 4, |mut cluster| {
+    apart(4, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
@@ -126,7 +127,7 @@ fn a_leader_that_reaches_only_one_follower_lets_the_others_elect() {
 
 #[test]
 fn a_leader_that_nobody_can_call_hands_over() {
-    apart("a_leader_that_nobody_can_call_hands_over", 3, |mut cluster| {
+    apart(3, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
@@ -140,7 +141,7 @@ fn a_leader_that_nobody_can_call_hands_over() {
 
 #[test]
 fn leadership_moves_to_the_node_that_reaches_both_ends_of_a_broken_link() {
-    apart("leadership_moves_to_the_node_that_reaches_both_ends_of_a_broken_link", 3, |mut cluster| {
+    apart(3, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
@@ -155,7 +156,7 @@ fn leadership_moves_to_the_node_that_reaches_both_ends_of_a_broken_link() {
 
 #[test]
 fn a_leader_whose_large_packets_are_dropped_makes_way() {
-    apart("a_leader_whose_large_packets_are_dropped_makes_way", 3, |mut cluster| {
+    apart(3, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);
         clients.wait_for_writes(100, RECOVERY_TIMEOUT);
         let leader = cluster.leader();
@@ -173,7 +174,7 @@ fn a_leader_whose_large_packets_are_dropped_makes_way() {
 
 #[test]
 fn a_large_write_passes_slow_links_without_an_election() {
-    apart("a_large_write_passes_slow_links_without_an_election", 3, |cluster| {
+    apart(3, |cluster| {
         let leader = cluster.leader();
         let mut client = Client::admin(cluster.nodes[leader].ldap).expect("a ready node");
         client.add_suffix().expect("a connection").ok();
@@ -209,7 +210,7 @@ fn unconfirmed_reads(cluster: &ProcessCluster, node: usize) -> u64 {
 
 #[test]
 fn one_way_partitions_lose_nothing() {
-    apart("one_way_partitions_lose_nothing", 3, |mut cluster| {
+    apart(3, |mut cluster| {
         let clients = Clients::start(&cluster, WORK);
         for round in 0..scaled(3, 30) {
             clients.wait_for_writes(50, RECOVERY_TIMEOUT);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bindery_tests::count::scaled;
 use bindery_tests::sim::{Flaw, Plan, simulate};
+use bindery_tests::skip;
 
 /// The product's allocator. Simulated nodes spend much of their time on small allocations.
 #[global_allocator]
@@ -147,7 +148,7 @@ fn no_promise_is_ever_broken() {
 #[test]
 fn one_seed_gives_one_trace() {
     if Command::new("faketime").output().is_err() {
-        return println!("skipped: one_seed_gives_one_trace: faketime is missing");
+        return skip("faketime is missing");
     }
     let seed = from_environment("BINDERY_SEED").unwrap_or(1);
     let folder = tempfile::tempdir().expect("a temporary directory");

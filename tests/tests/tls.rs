@@ -13,6 +13,7 @@ use bindery_proto::raft::meeting_client::MeetingClient;
 use bindery_proto::raft::{HelloRequest, JoinRequest, Member};
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::skip;
 use bindery_tests::support::{HIDE_PASSWORDS, eventually, file};
 use bindery_wire::filter::Assertion;
 use bindery_wire::oid::extended::START_TLS;
@@ -407,7 +408,7 @@ fn own_address() -> Option<std::net::IpAddr> {
 #[test]
 fn remote_binds_without_tls_are_refused() {
     let Some(address) = own_address() else {
-        println!("skipped: this machine has no address but loopback");
+        skip("this machine has no address but loopback");
         return;
     };
     let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 1, tls: true, ..ClusterOptions::default() });

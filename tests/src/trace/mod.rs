@@ -53,9 +53,9 @@ pub fn failing(calls: &str, only: Option<&Path>, fault: &str, nth: usize) -> Com
     command
 }
 
-/// Returns whether `strace` works, and prints that `test` is skipped if not.
-pub fn traceable(test: &str) -> bool {
-    untraceable().map(|why| println!("skipped: {test}: {why}")).is_none()
+/// Returns whether `strace` works, and prints that the test is skipped if not.
+pub fn traceable() -> bool {
+    untraceable().map(crate::skip).is_none()
 }
 
 /// Returns the reason if `strace` does not work on this machine.

@@ -15,6 +15,7 @@ use bindery_tests::disk::SmallDisk;
 use bindery_tests::faulty_file::Rng;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
+use bindery_tests::skip;
 use bindery_tests::support::{dn, file, noise, people};
 use rustix::process::Signal;
 
@@ -335,7 +336,7 @@ fn nothing_is_lost_and_nothing_grows() {
     });
     let (mut cluster, disks) = match prepared {
         Ok(prepared) => prepared,
-        Err(why) => return println!("skipped: nothing_is_lost_and_nothing_grows: {why}"),
+        Err(why) => return skip(why),
     };
     println!("mixed: seed {seed}, in {}", cluster.path().display());
     rig::keeping_evidence(&mut cluster, |cluster| {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use bindery_tests::machines::Machines;
-use bindery_tests::process::{ProcessCluster, assert_preloadable};
+use bindery_tests::process::{ProcessCluster, compile_preload};
 use bindery_tests::support::edit_config;
 
 use crate::rig::{NODES, run};
@@ -40,11 +40,7 @@ pub fn on(cluster: &ProcessCluster, machine: usize, words: &str) -> Command {
 
 /// Makes the nodes find each other by name. They must then be started with [`start`].
 pub fn use_names(cluster: &ProcessCluster) {
-    assert_preloadable();
-    std::fs::write(cluster.path().join("resolver.c"), RESOLVER).unwrap();
-    run(Command::new("cc")
-        .args(["-shared", "-fPIC", "-o", "resolver.so", "resolver.c", "-ldl"])
-        .current_dir(cluster.path()));
+    compile_preload(cluster.path(), "resolver", RESOLVER);
     for node in &cluster.nodes {
         for peer in cluster.nodes.iter().map(|peer| peer.grpc.ip()) {
             edit_config(node, |config| config.replace(&format!("={peer}:"), &format!("={peer}.test:")));

@@ -4,6 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
 use bindery_tests::process::binary;
+use bindery_tests::skip;
 
 use crate::support::*;
 
@@ -19,7 +20,7 @@ fn a_renewed_authority_has_a_new_serial_number_and_reaches_every_copy() {
         long_ago.args(["-m", "-f", "-9y"]).arg(binary()).env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         match long_ago.args(["certs", "init", "c", "node1", "node2", "--days", "3650"]).current_dir(&folder).output() {
             Ok(output) => succeeds(&output, "new authority"),
-            Err(why) => return println!("SKIPPED: faketime: {why}"),
+            Err(why) => return skip(format_args!("faketime: {why}")),
         }
         succeeds(&certs(&["init", "other", "node1"]), "new authority");
         let bundle = || read("other/ca.crt") + &read("c/ca.crt");
@@ -59,7 +60,7 @@ fn a_node_that_is_added_later_gets_the_same_authority_and_password() {
 #[test]
 fn a_kept_certificate_goes_to_the_requested_owner() {
     if !rustix::process::geteuid().is_root() {
-        return println!("SKIPPED: only root can give files away");
+        return skip("only root can give files away");
     }
     let folder = tempfile::tempdir().unwrap();
     let certs = |arguments: &[&str]| bindery(&["certs"]).args(arguments).current_dir(&folder).output().unwrap();

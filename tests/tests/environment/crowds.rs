@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bindery_model::password::Scheme;
 use bindery_tests::client::Client;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, signal};
+use bindery_tests::skip;
 use bindery_wire::oid::extended::WHO_AM_I;
 use bindery_wire::request::{DeleteRequest, ExtendedRequest, Request};
 use rustix::process::Signal;
@@ -35,7 +36,7 @@ fn log_in_all(clients: &mut [Client]) {
 fn the_kernel_holds_a_crowd_until_the_node_accepts_it() {
     let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
     if allowed.trim().parse::<usize>().unwrap() < CROWD {
-        return println!("SKIPPED: net.core.somaxconn is under {CROWD}");
+        return skip(format_args!("net.core.somaxconn is under {CROWD}"));
     }
     let cluster = loaded(single(), &people(1));
     let node = &cluster.nodes[0];
@@ -98,7 +99,8 @@ fn scripts_behind_a_crowd_are_served_although_they_have_stopped_sending() {
         if let Some(Request::Extended(_)) = sequel {
             has(&String::from_utf8_lossy(&script.receive().unwrap()), "u0");
         }
-        assert!(script.receive().is_err());
+        let end = script.receive().unwrap_err().kind();
+        assert!([io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset].contains(&end), "{end}");
     }
     eventually(node, |node| Client::admin(node.ldap).unwrap().compare(&dn("u1"), "uid", "u1").unwrap().code == 32);
 }

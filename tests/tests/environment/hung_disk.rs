@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, assert_preloadable, binary};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, compile_preload};
 
 use crate::support::*;
 
@@ -30,10 +30,7 @@ int fdatasync(int file) { return fsync(file); }
 
 /// Starts `node` on such a disk. `chosen` is a condition in C on `path` and `thread`.
 fn start_on_hung_disk(node: &mut Node, chosen: &str) {
-    assert_preloadable();
-    let mut compile = Command::new("cc");
-    compile.args(["-shared", "-fPIC", "-o", "hung.so", &file(node, "hung.c", HUNG_DISK.replace("CHOSEN", chosen))]);
-    succeeds(&compile.current_dir(&node.directory).output().unwrap(), "");
+    compile_preload(&node.directory, "hung", &HUNG_DISK.replace("CHOSEN", chosen));
     let mut command = Command::new("env");
     command.arg("LD_PRELOAD=./hung.so").current_dir(&node.directory);
     node.start_behind(command);

@@ -10,6 +10,7 @@ use bindery_tests::faulty_file::Rng;
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
 use bindery_tests::proxy::{Proxy, in_front_of};
+use bindery_tests::skip;
 use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;
 
@@ -22,7 +23,7 @@ pub const SHORT_LOG: &str = "[raft]\nretain_log = \"1MiB\"\ncheckpoint_s = 1\n";
 pub fn is_small_run() -> bool {
     let is_small = scaled(0, 1) == 0;
     if is_small {
-        println!("this test needs BINDERY_TESTS=full");
+        skip("this test needs BINDERY_TESTS=full");
     }
     is_small
 }

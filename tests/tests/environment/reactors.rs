@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
+use bindery_tests::skip;
 use bindery_wire::oid::extended::START_TLS;
 use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;
@@ -48,7 +49,9 @@ fn reach_reactor(node: &Node, client: &mut Client) {
 fn cluster(options: ClusterOptions) -> ProcessCluster {
     let cluster = loaded(options, &people(PEOPLE));
     if reactor_sleeps(&cluster.nodes[0]).is_none() {
-        println!("SKIPPED: the moves between threads, since the node has a CPU quota");
+        let allowed = rustix::thread::sched_getaffinity(None).unwrap().count() as usize;
+        assert!(std::thread::available_parallelism().unwrap().get() < allowed, "the node has started no reactors");
+        skip("the moves between threads, since the node has a CPU quota");
     }
     cluster
 }

@@ -10,6 +10,7 @@ use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, Node, SUFFIX, signal};
+use bindery_tests::skip;
 use bindery_tests::support::{file, patience, wait_until};
 use bindery_wire::request::ChangeOperation::Replace;
 
@@ -32,7 +33,7 @@ struct Slapd {
 impl Slapd {
     fn new() -> Option<Slapd> {
         if !Path::new(PROGRAM).exists() || !Path::new(SCHEMAS).exists() {
-            eprintln!("SKIPPED: this test needs Debian's package slapd");
+            skip("this test needs Debian's package slapd");
             return None;
         }
         let (folder, address) = (tempfile::tempdir().unwrap(), ([127, 0, 0, 1], free_port()).into());

@@ -16,6 +16,7 @@ use std::time::Duration;
 use bindery_tests::client::{Client, search};
 use bindery_tests::count::scaled;
 use bindery_tests::process::{Node, ProcessCluster, SUFFIX, binary, stop_equal};
+use bindery_tests::skip;
 use bindery_tests::support::{bindery, fails, has, text, wait_until};
 use bindery_wire::control::sync::{EntryState, SyncMode};
 use bindery_wire::oid::control::NO_OP;
@@ -159,7 +160,7 @@ fn a_backup_of_the_first_release_gains_groups() {
 
 #[test]
 fn a_cluster_of_the_first_release_gains_groups_node_by_node() {
-    let Some(program) = released() else { return eprintln!("SKIPPED: this test needs BINDERY_RELEASED") };
+    let Some(program) = released() else { return skip("this test needs BINDERY_RELEASED") };
     let people = scaled(1500, 50_000);
     let mut driver = Driver { cluster: released_cluster(&program, 3, people), model: model(people) };
     let upgrade = |cluster: &mut ProcessCluster, at: usize| {
@@ -185,7 +186,7 @@ fn a_cluster_of_the_first_release_gains_groups_node_by_node() {
 /// Such a node takes the log, but cannot open the bulk load that the log refers to.
 #[test]
 fn a_node_of_the_first_release_gets_no_vote_after_the_raise() {
-    let Some(program) = released() else { return eprintln!("SKIPPED: this test needs BINDERY_RELEASED") };
+    let Some(program) = released() else { return skip("this test needs BINDERY_RELEASED") };
     let mut cluster = released_cluster(&program, 3, BACKUP_PEOPLE);
     let mut mirror = bindery(&["load", "--mirror", "/dev/null", "--data"]);
     fails(&mirror.arg(cluster.nodes[0].data()).output().unwrap(), "too old for --mirror");

@@ -13,6 +13,7 @@ use bindery_proto::raft::{Vote, VoteRequest};
 use bindery_tests::client::Client;
 use bindery_tests::demo::Demo;
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
+use bindery_tests::skip;
 use rustix::process::Signal;
 
 use crate::support::*;
@@ -281,7 +282,7 @@ fn u132_without_tls_the_password_goes_only_to_a_node_on_this_machine() {
 #[test]
 fn u136_another_local_user_can_neither_administer_nor_join_a_cluster_without_tls() {
     if !rustix::process::getuid().is_root() {
-        return eprintln!("SKIPPED: acting as another user needs root");
+        return skip("acting as another user needs root");
     }
     let mut cluster = loaded(ClusterOptions::default(), &people(1));
     std::fs::set_permissions(cluster.path(), std::fs::Permissions::from_mode(0o755)).unwrap();

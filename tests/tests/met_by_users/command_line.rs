@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
+use bindery_tests::skip;
 use bindery_wire::request::ChangeOperation;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -25,7 +26,7 @@ fn u82_local_status_does_not_judge_nodes_that_it_never_asked() {
 #[test]
 fn u82_feature_raise_fails_while_a_node_is_not_upgraded() {
     let Some(released) = std::env::var_os("BINDERY_RELEASED") else {
-        return eprintln!("SKIPPED: this test needs BINDERY_RELEASED");
+        return skip("this test needs BINDERY_RELEASED");
     };
     let mut cluster = ProcessCluster::prepare(ClusterOptions { nodes: 2, ..single() });
     for node in &mut cluster.nodes {
@@ -276,7 +277,7 @@ fn top_can_be_quit_while_its_node_is_frozen() {
     terminal.args(["-qec", &top, "/dev/null"]).stdin(Stdio::piped()).stdout(File::create(&screen).unwrap());
     let mut terminal = match terminal.spawn() {
         Ok(terminal) => terminal,
-        Err(why) => return println!("SKIPPED: script: {why}"),
+        Err(why) => return skip(format_args!("script: {why}")),
     };
     wait_until("top has drawn", || String::from_utf8_lossy(&std::fs::read(&screen).unwrap()).contains(&node.name));
     signal(node.pid(), Signal::STOP);

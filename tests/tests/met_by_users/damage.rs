@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use bindery_tests::client::Client;
 use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, signal, stop_equal};
+use bindery_tests::skip;
 use bindery_wire::request::ChangeOperation::Replace;
 use rustix::process::Signal;
 
@@ -51,7 +52,7 @@ fn damaged(options: ClusterOptions, text: &str) -> ProcessCluster {
 fn move_store(node: &Node) -> Option<SmallDisk> {
     let (folder, aside) = (node.data().join("store"), node.directory.join("aside"));
     std::fs::rename(&folder, &aside).unwrap();
-    let disk = SmallDisk::mount(folder.clone(), 64).inspect_err(|why| println!("skipped: {why}")).ok()?;
+    let disk = SmallDisk::mount(folder.clone(), 64).inspect_err(|why| skip(why)).ok()?;
     for file in std::fs::read_dir(aside).unwrap().map(Result::unwrap) {
         std::fs::copy(file.path(), folder.join(file.file_name())).unwrap();
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bindery_tests::client::Client;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ADMIN_PASSWORD, ClusterOptions, ProcessCluster, SUFFIX, binary};
+use bindery_tests::skip;
 
 use crate::support::*;
 
@@ -103,7 +104,7 @@ fn u83_the_daily_backups_can_be_listed() {
 fn u110_the_configuration_for_systemd_survives_the_loss_of_a_machine() {
     let machines = match Machines::new(3) {
         Ok(machines) => machines,
-        Err(why) => return println!("SKIPPED: {why}"),
+        Err(why) => return skip(why),
     };
     let mut config = repository_file("deploy/systemd/bindery.toml");
     for at in 0..3 {
@@ -136,7 +137,7 @@ fn u110_systemd_accepts_the_unit() {
     match Command::new("systemd-analyze").arg("verify").arg(path).output() {
         // An unknown key causes only a warning.
         Ok(output) => assert!(output.status.success() && !text(&output).contains("bindery"), "{}", text(&output)),
-        Err(why) => println!("SKIPPED: systemd-analyze: {why}"),
+        Err(why) => skip(format_args!("systemd-analyze: {why}")),
     }
 }
 
@@ -153,7 +154,7 @@ fn u112_a_new_project_gets_its_own_name_and_an_existing_one_keeps_its_volumes() 
 #[test]
 fn u114_git_ignores_the_secrets_that_the_manual_creates() {
     if !root().join(".git").exists() {
-        return println!("SKIPPED: this is not a clone");
+        return skip("this is not a clone");
     }
     let is_ignored = |path: &str| {
         Command::new("git")

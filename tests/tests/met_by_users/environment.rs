@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use bindery_tests::client::Client;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, assert_preloadable};
+use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, compile_preload};
 
 use crate::support::*;
 
@@ -34,10 +34,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 "#;
 
 fn start_with_shim(node: &mut Node, ahead_s: u64) {
-    assert_preloadable();
-    let mut compile = Command::new("cc");
-    compile.args(["-shared", "-fPIC", "-o", "shim.so", &file(node, "shim.c", SHIM), "-ldl"]);
-    succeeds(&compile.current_dir(&node.directory).output().unwrap(), "");
+    compile_preload(&node.directory, "shim", SHIM);
     let mut command = Command::new("env");
     command.args(["LD_PRELOAD=./shim.so", &format!("AHEAD_S={ahead_s}")]).current_dir(&node.directory);
     node.start_behind(command);

@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use bindery_tests::client::{Client, search};
 use bindery_tests::ports::free_port;
 use bindery_tests::process::{ADMIN_DN, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::skip;
 
 use crate::support::*;
 
@@ -104,7 +105,7 @@ fn users(server: SocketAddr) -> String {
 #[test]
 fn u45_u50_the_migration_page_leads_to_the_switch_and_back() {
     if !Path::new(SLAPD).exists() {
-        return eprintln!("SKIPPED: this test needs Debian's package slapd");
+        return skip("this test needs Debian's package slapd");
     }
     let cluster = ProcessCluster::start(single());
     let node = &cluster.nodes[0];

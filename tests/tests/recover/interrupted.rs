@@ -52,7 +52,7 @@ fn at_each_step(
 
 #[test]
 fn a_killed_recovery_can_be_repeated() {
-    if !traceable("a_killed_recovery_can_be_repeated") {
+    if !traceable() {
         return;
     }
     let mut cluster = survivor();
@@ -71,7 +71,7 @@ fn a_killed_recovery_can_be_repeated() {
 
 #[test]
 fn a_node_starts_after_a_recovery_that_filled_its_disk() {
-    if !traceable("a_node_starts_after_a_recovery_that_filled_its_disk") {
+    if !traceable() {
         return;
     }
     let mut cluster = survivor();
@@ -88,7 +88,7 @@ fn a_node_starts_after_a_recovery_that_filled_its_disk() {
 
 #[test]
 fn an_interrupted_restore_serves_nothing_and_can_be_repeated() {
-    if !traceable("an_interrupted_restore_serves_nothing_and_can_be_repeated") {
+    if !traceable() {
         return;
     }
     let (mut cluster, backup) = emptied();
@@ -127,7 +127,7 @@ fn a_repeated_restore_spares_the_data_that_was_put_back() {
 /// The old cluster may yet return, and never commit what this node has in its log.
 #[test]
 fn a_failed_recovery_does_not_install_a_bulk_load_in_the_old_store() {
-    if !traceable("a_failed_recovery_does_not_install_a_bulk_load_in_the_old_store") {
+    if !traceable() {
         return;
     }
     let mut cluster = ProcessCluster::prepare(small());
@@ -171,7 +171,7 @@ fn check_order(node: &Node, command: &[&str], deciding: &[&str]) {
 
 #[test]
 fn each_step_is_durable_before_the_next() {
-    if !traceable("each_step_is_durable_before_the_next") {
+    if !traceable() {
         return;
     }
     let (cluster, backup) = emptied();

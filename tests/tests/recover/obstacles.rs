@@ -10,6 +10,7 @@ use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
 use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::skip;
 use bindery_tests::support::{copy, eventually, fails, has, loaded, patience, people, succeeds, text, wait_until};
 
 use crate::{IN_LOG, IN_STORE, RECOVER, emptied, refusal, run, serves, small, survivor};
@@ -279,7 +280,7 @@ fn a_store_on_its_own_disk_is_recovered_through_a_copy() {
     copy(&data, &aside);
     let _disk = match SmallDisk::mount(data.join("store"), 128) {
         Ok(disk) => disk,
-        Err(why) => return println!("skipped: a_store_on_its_own_disk_is_recovered_through_a_copy: {why}"),
+        Err(why) => return skip(why),
     };
     replace_contents(&data.join("store"), &aside.join("store"));
     fails(&run(&cluster.nodes[0], RECOVER), "is a mount point");
@@ -320,7 +321,7 @@ fn chown(path: &Path) -> Output {
 #[test]
 fn a_node_says_how_to_take_back_files_from_root() {
     if !rustix::process::geteuid().is_root() {
-        return println!("skipped: a_node_says_how_to_take_back_files_from_root: it needs root");
+        return skip("it needs root");
     }
     let mut cluster = survivor();
     fs::set_permissions(cluster.path(), fs::Permissions::from_mode(0o755)).unwrap();

@@ -178,6 +178,7 @@ mod tests {
     /// Runs `task` as a connection, unless a CPU quota leaves no reactors.
     fn run(threads: &ClientThreads, task: impl Future<Output = ()> + Send + 'static) {
         if threads.reactors.is_empty() {
+            assert!(std::thread::available_parallelism().unwrap().get() < cores() as usize, "no reactor has started");
             return bindery_ctl::output::say("SKIPPED: this process has a CPU quota");
         }
         let (done, ended) = mpsc::channel();
