@@ -44,8 +44,8 @@ pub struct ClientFirst<'a> {
 
 /// A login between the server's first message and the client's last one.
 pub struct Exchange {
-    /// What the client must repeat: its header with the channel's data, and the nonce.
-    expected: String,
+    /// The client must repeat one of these: its header with the channel's data, and the nonce.
+    expected: Vec<String>,
     /// The first two parts of AuthMessage.
     transcript: String,
     secret: ScramSecret,
@@ -86,11 +86,14 @@ impl<'a> ClientFirst<'a> {
         Ok(ClientFirst { binding, authz_id, user, nonce, header: &message[..message.len() - bare.len()], bare })
     }
 
-    /// Returns server-first-message. `channel` is the data of the binding, if there is one.
-    pub fn challenge(&self, secret: ScramSecret, own_nonce: &str, channel: &[u8]) -> (String, Exchange) {
+    /// Returns server-first-message. `bindings` has the data that the client may bind to, which is
+    /// empty without a channel binding.
+    pub fn challenge(&self, secret: ScramSecret, own_nonce: &str, bindings: &[Vec<u8>]) -> (String, Exchange) {
         let nonce = format!("{}{own_nonce}", self.nonce);
         let challenge = format!("r={nonce},s={},i={}", STANDARD.encode(&secret.salt), secret.iterations);
-        let expected = format!("c={},r={nonce}", STANDARD.encode([self.header.as_bytes(), channel].concat()));
+        let expect =
+            |data: &Vec<u8>| format!("c={},r={nonce}", STANDARD.encode([self.header.as_bytes(), data].concat()));
+        let expected = bindings.iter().map(expect).collect();
         let transcript = format!("{},{challenge}", self.bare);
         (challenge, Exchange { expected, transcript, secret })
     }
@@ -103,7 +106,8 @@ impl Exchange {
         let (signed, proof) = text(message)?.rsplit_once(",p=").ok_or(Malformed("p= is expected"))?;
         let proof = STANDARD.decode(proof).ok().and_then(|proof| proof.try_into().ok());
         let proof = proof.ok_or(Malformed("the proof is not 32 bytes in base64"))?;
-        if !signed.strip_prefix(&self.expected).is_some_and(|rest| rest.is_empty() || rest.starts_with(',')) {
+        let mut rests = self.expected.iter().filter_map(|expected| signed.strip_prefix(expected));
+        if !rests.any(|rest| rest.is_empty() || rest.starts_with(',')) {
             return Err(Unfit::OtherChannel);
         }
         let signature = self.secret.verify_proof(format!("{},{signed}", self.transcript).as_bytes(), proof);
@@ -123,12 +127,14 @@ mod tests {
     fn the_example_of_rfc_7677_succeeds_only_with_its_own_nonce_and_channel() {
         let secret = ScramSecret::derive(b"pencil", &STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap(), 4096);
         let first = ClientFirst::parse(b"n,,n=user,r=rOprNGfwEbeRWgbNEkqO").unwrap();
-        let conclude = |nonce, channel| first.challenge(secret.clone(), nonce, channel).1.conclude(LAST.as_bytes());
+        let conclude = |nonce, channel: &[u8]| {
+            first.challenge(secret.clone(), nonce, &[b"unused".into(), channel.into()]).1.conclude(LAST.as_bytes())
+        };
         assert_eq!(conclude(NONCE, b"").unwrap().unwrap(), "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
         assert_eq!(conclude("other", b""), Err(Unfit::OtherChannel));
         assert_eq!(conclude(NONCE, b"a channel"), Err(Unfit::OtherChannel));
         let other = ScramSecret::derive(b"pen", &secret.salt, 4096);
-        assert_eq!(first.challenge(other, NONCE, b"").1.conclude(LAST.as_bytes()), Ok(None));
+        assert_eq!(first.challenge(other, NONCE, &[Vec::new()]).1.conclude(LAST.as_bytes()), Ok(None));
     }
 
     #[test]

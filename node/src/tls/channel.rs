@@ -14,19 +14,22 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::signature_algorithm::SignatureAlgorithm;
 use x509_parser::x509::AttributeTypeAndValue;
 
+/// The node's certificate, hashed in the two ways that clients use.
+pub(super) type CertificateHashes = Arc<[Vec<u8>; 2]>;
+
 #[derive(Debug, Clone)]
 pub struct Channel {
     /// The length of the cipher's key.
     pub key_bits: u32,
     /// The subject of the client's certificate, which the handshake has verified.
     pub subject: Option<Dn>,
-    certificate_hash: Arc<[u8]>,
+    certificate_hashes: CertificateHashes,
     /// Only TLS 1.3 makes this unique to the connection.
     exported: Option<[u8; 32]>,
 }
 
 impl Channel {
-    pub(super) fn new(connection: &ServerConnection, certificate_hash: Arc<[u8]>) -> Channel {
+    pub(super) fn new(connection: &ServerConnection, certificate_hashes: CertificateHashes) -> Channel {
         let is_short = matches!(
             connection.negotiated_cipher_suite().map(|suite| suite.suite()),
             None | Some(
@@ -39,18 +42,19 @@ impl Channel {
         Channel {
             key_bits: if is_short { 128 } else { 256 },
             subject: connection.peer_certificates().and_then(|chain| subject(chain.first()?)),
-            certificate_hash,
+            certificate_hashes,
             exported: exported.filter(|_| connection.protocol_version() == Some(ProtocolVersion::TLSv1_3)),
         }
     }
 
-    /// Returns the data of the channel binding with this name (RFC 5929 4, RFC 9266).
-    pub fn binding(&self, name: &str) -> Option<Vec<u8>> {
+    /// Returns the valid data of the channel binding with this name (RFC 5929 4, RFC 9266).
+    pub fn bindings(&self, name: &str) -> Option<Vec<Vec<u8>>> {
+        let hashes = |prefix: &[u8]| self.certificate_hashes.iter().map(|hash| [prefix, hash].concat()).collect();
         match name {
-            "tls-server-end-point" => Some(self.certificate_hash.to_vec()),
-            "tls-exporter" => self.exported.map(Vec::from),
+            "tls-server-end-point" => Some(hashes(b"")),
+            "tls-exporter" => self.exported.map(|data| vec![data.into()]),
             // libldap gives every binding this name, and puts the real one before the data.
-            "ldap" => Some([b"tls-server-end-point:", &self.certificate_hash[..]].concat()),
+            "ldap" => Some(hashes(b"tls-server-end-point:")),
             _ => None,
         }
     }
@@ -78,9 +82,14 @@ fn text_of(value: &AttributeTypeAndValue<'_>) -> Option<String> {
     }
 }
 
+/// With OpenSSL, libldap takes SHA-256 for most kinds of signature. That binds just as well.
+pub(super) fn certificate_hashes(certificate: &[u8]) -> CertificateHashes {
+    Arc::new([hash_as_signed(certificate), Sha256::digest(certificate).to_vec()])
+}
+
 /// Hashes a certificate with the digest of its signature, but at least SHA-256 (RFC 5929 4.1).
 /// The RFC leaves Ed25519 open. GnuTLS takes SHA-512, which that signature uses internally.
-pub(super) fn certificate_hash(certificate: &[u8]) -> Vec<u8> {
+fn hash_as_signed(certificate: &[u8]) -> Vec<u8> {
     let algorithm = parse_x509_certificate(certificate).map(|(_, own)| own.signature_algorithm).ok();
     let oid = algorithm.as_ref().map(|algorithm| match SignatureAlgorithm::try_from(algorithm) {
         Ok(SignatureAlgorithm::RSASSA_PSS(parameters)) => parameters.hash_algorithm_oid().to_owned(),

@@ -23,7 +23,7 @@ use crate::host::secrets;
 struct State {
     server: Arc<ServerConfig>,
     validity: Validity,
-    certificate_hash: Arc<[u8]>,
+    certificate_hashes: channel::CertificateHashes,
 }
 
 pub struct LdapTls(Reloading<State>);
@@ -52,7 +52,7 @@ impl LdapTls {
     pub async fn accept(&self, stream: TcpStream) -> io::Result<(TlsStream<TcpStream>, Channel)> {
         let state = self.0.current();
         let stream = TlsAcceptor::from(state.server.clone()).accept(stream).await.map_err(explain::of_client)?;
-        let channel = Channel::new(stream.get_ref().1, state.certificate_hash.clone());
+        let channel = Channel::new(stream.get_ref().1, state.certificate_hashes.clone());
         Ok((stream, channel))
     }
 }
@@ -64,7 +64,7 @@ fn make(files: &LdapTlsFiles, old: Option<&State>) -> Result<State, TlsError> {
     if let Some(warning) = secrets::exposure(&files.key, "the private key") {
         tracing::warn!("ldap.tls.key: {warning}");
     }
-    let certificate_hash = channel::certificate_hash(&pair.chain[0]).into();
+    let certificate_hashes = channel::certificate_hashes(&pair.chain[0]);
     let unusable = |error: &dyn std::fmt::Display| {
         TlsError::new(&files.cert, format!("{error} (with the key {})", files.key.display()))
     };
@@ -84,5 +84,5 @@ fn make(files: &LdapTlsFiles, old: Option<&State>) -> Result<State, TlsError> {
         server.ticketer = Ticketer::new().map_err(|error| unusable(&error))?;
         server.send_tls13_tickets = 1;
     }
-    Ok(State { server: Arc::new(server), validity, certificate_hash })
+    Ok(State { server: Arc::new(server), validity, certificate_hashes })
 }

@@ -3,6 +3,8 @@
 use std::process::{Command, Output};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bindery_tests::client::{Client, search};
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, signal};
 use rustix::process::Signal;
@@ -103,6 +105,18 @@ fn scram_binds_to_a_certificate_with_any_signature() {
         let mut login = Command::new("ldapwhoami");
         login.args("-Y SCRAM-SHA-256-PLUS -o sasl_cbinding=tls-endpoint -U ann -w pencil -H".split(' '));
         succeeds(&login.arg(format!("ldaps://{}", node.ldaps)).env("LDAPTLS_CACERT", ca).output().unwrap(), "uid=ann");
+        // With OpenSSL, libldap always takes SHA-256. Only a wrong binding gets an explanation.
+        openssl(node, "x509 -in host.crt -outform DER -out host.der");
+        for (digest, is_accepted) in [("-sha256", true), ("-sha1", false)] {
+            let binding =
+                [b"p=ldap,,tls-server-end-point:", &openssl(node, &format!("dgst {digest} -binary host.der"))[..]];
+            let mut client = Client::ldaps(node.ldaps, &node.directory.join("root.crt")).unwrap();
+            let challenge = client.sasl("SCRAM-SHA-256-PLUS", b"p=ldap,,n=ann,r=abc").unwrap().is(14).value.unwrap();
+            let nonce = String::from_utf8(challenge).unwrap().split(',').next().unwrap().to_owned();
+            let last = format!("c={},{nonce},p={}", STANDARD.encode(binding.concat()), STANDARD.encode([0; 32]));
+            let refusal = client.sasl("SCRAM-SHA-256-PLUS", last.as_bytes()).unwrap().is(49).diagnostic;
+            assert_eq!(!refusal.contains("channel binding"), is_accepted, "{digest}: {refusal}");
+        }
     }
 }
 

@@ -166,22 +166,22 @@ async fn challenge(
     message: &[u8],
 ) -> Result<Answer, Answer> {
     let first = ClientFirst::parse(message).map_err(Answer::sasl_failed)?;
-    let channel = match (&first.binding, mechanism) {
+    let bindings = match (&first.binding, mechanism) {
         // Cyrus SASL binds to the channel under the name without -PLUS.
         (Binding::Named(name), _) => {
-            let data = connection.link.tls.as_ref().and_then(|channel| channel.binding(name));
+            let data = connection.link.tls.as_ref().and_then(|channel| channel.bindings(name));
             data.ok_or_else(|| {
                 Answer::sasl_failed(
                     "use TLS with the channel binding tls-server-end-point, or tls-exporter with TLS 1.3",
                 )
             })?
         }
-        (Binding::Unsupported, Mechanism::ScramSha256) => Vec::new(),
+        (Binding::Unsupported, Mechanism::ScramSha256) => vec![Vec::new()],
         // Otherwise somebody has removed the stronger mechanism from the list (RFC 5802 6).
         (Binding::NotOffered, Mechanism::ScramSha256)
             if require_usable(connection, &view, Mechanism::ScramSha256Plus).is_err() =>
         {
-            Vec::new()
+            vec![Vec::new()]
         }
         _ => return Err(Answer::sasl_failed("SCRAM-SHA-256-PLUS is on offer, and needs a channel binding")),
     };
@@ -209,7 +209,7 @@ async fn challenge(
             (None, decoy)
         }
     };
-    let (challenge, exchange) = first.challenge(secret, &nonce, &channel);
+    let (challenge, exchange) = first.challenge(secret, &nonce, &bindings);
     connection.scram = Some(Box::new(ScramLogin { exchange, dn, authz_id: first.authz_id, stored }));
     Ok(Answer::challenge(challenge.into()))
 }
