@@ -363,7 +363,9 @@ fn portals_recognise_refusals_and_can_lock_a_hash() {
         set(&mut portal, value).ok();
         bind(node, ADA, RIGHT).is(code);
     }
-    set(&mut Client::bound(node.ldap, ADA, RIGHT).unwrap(), &hash).is(19);
+    set(&mut portal, &hash).is(19);
+    set(&mut portal, "another password").ok();
+    set(&mut portal, &hash).is(19);
 }
 
 #[test]

@@ -397,14 +397,22 @@ pub(super) async fn judge_new(
     for value in new {
         let known = match password::clear_of(value) {
             Some(clear) => connection.passwords().verify(&used, clear).await?,
-            // Account managers lock a hash with a "!", and later write the same one back.
-            None => by_owner && used.contains(value),
+            None => {
+                used.contains(value) && (by_owner || !toggles_lock(&view.stored_values(*id, "userPassword")?, value))
+            }
         };
         if known {
             return Err(PasswordRefusal::InHistory.into());
         }
     }
     Ok(())
+}
+
+/// Returns whether `hash` differs from a stored one only by a "!". Account managers lock and
+/// unlock a password that way.
+fn toggles_lock(stored: &[Vec<u8>], hash: &[u8]) -> bool {
+    let is_kept = |byte: &&u8| **byte != b'!';
+    stored.iter().any(|own| own != hash && own.iter().filter(is_kept).eq(hash.iter().filter(is_kept)))
 }
 
 /// Returns whether the attribute description names `userPassword` or one of its subtypes.
