@@ -48,7 +48,7 @@ pub enum BenchError {
     Signals(#[source] io::Error),
     #[error("interrupted")]
     Interrupted,
-    #[error("interrupted before the server had deleted the entries uid=bench.*; delete them yourself")]
+    #[error("interrupted, and the server does not answer; entries named uid=bench.* may remain")]
     Abandoned,
     /// The directory lacks the benchmark data, or a connection's task panicked.
     #[error("{0}")]

@@ -106,11 +106,15 @@ pub async fn run_together(plans: &[Plan]) -> Result<Vec<Outcome>, BenchError> {
     for plan in plans {
         let mut clients = Vec::new();
         let people = prepare(plan, &mut clients).await?;
-        ready.push(async move { measure(plan, people, &mut clients, first).await });
+        ready.push(async move {
+            // One that fails ends the others, but lets them delete their entries.
+            measure(plan, people, &mut clients, first).await.inspect_err(|_| plan.interrupt())
+        });
         first += plan.connections;
     }
-    // One that fails must not keep the others from deleting their entries.
-    join_all(ready).await.into_iter().collect()
+    let mut results = join_all(ready).await;
+    results.sort_by_key(|result| matches!(result, Err(BenchError::Interrupted)));
+    results.into_iter().collect()
 }
 
 /// The number and DN of each sampled person.

@@ -17,7 +17,6 @@ mod workload;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bindery_ctl::output;
@@ -195,7 +194,7 @@ pub fn main(args: BenchArgs) -> u8 {
         Ok(EXIT_DONE)
     };
     let measured = if args.kind == Task::Test008 || matches!(plan.kind, Kind::Add | Kind::Rename) {
-        runtime.block_on(leave_no_entries(measure, &plan.is_interrupted))
+        runtime.block_on(leave_no_entries(measure, &plan))
     } else {
         runtime.block_on(measure)
     };
@@ -214,7 +213,7 @@ pub fn main(args: BenchArgs) -> u8 {
 /// Runs `measure`, and lets it delete its entries after a signal. They would spoil the next run.
 async fn leave_no_entries(
     measure: impl Future<Output = Result<u8, BenchError>>,
-    is_interrupted: &AtomicBool,
+    plan: &Plan,
 ) -> Result<u8, BenchError> {
     let listen = |kind| signal(kind).map_err(BenchError::Signals);
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
@@ -224,7 +223,7 @@ async fn leave_no_entries(
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
-    is_interrupted.store(true, Ordering::Relaxed);
+    plan.interrupt();
     timeout(CLEAN_UP_MAX, measure).await.unwrap_or(Err(BenchError::Abandoned))
 }
 

@@ -25,11 +25,15 @@ pub struct Plan {
     pub base: String,
     pub user: String,
     pub password: Vec<u8>,
-    /// Ends all measurements early.
     pub is_interrupted: Arc<AtomicBool>,
 }
 
 impl Plan {
+    /// Ends all measurements of this plan and its copies.
+    pub fn interrupt(&self) {
+        self.is_interrupted.store(true, Ordering::Relaxed);
+    }
+
     pub fn refuse_if_interrupted(&self) -> Result<(), BenchError> {
         if self.is_interrupted.load(Ordering::Relaxed) { Err(BenchError::Interrupted) } else { Ok(()) }
     }
