@@ -102,7 +102,7 @@ async fn handle_connection(mut stream: TcpStream, sources: Arc<Sources>) {
 async fn answer(method: Method, uri: Uri, sources: Arc<Sources>) -> Response<Full<Bytes>> {
     // HAProxy checks with OPTIONS by default.
     if !matches!(method, Method::GET | Method::HEAD | Method::OPTIONS) {
-        return text(StatusCode::METHOD_NOT_ALLOWED, "only GET\n".to_owned());
+        return text(StatusCode::METHOD_NOT_ALLOWED, "use GET\n".to_owned());
     }
     match (uri.path(), uri.query()) {
         ("/live", _) => text(StatusCode::OK, "live\n".to_owned()),

@@ -292,7 +292,9 @@ fn the_keys_of_other_servers_are_reported_until_a_rule_hides_them() {
         let schema = format!("attributetype ( {name}-oid NAME '{name}' SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )");
         node.admin_ok(&["schema", "add", &file(node, "keys.schema", schema)]);
         load(node, &format!("dn: cn={name},{SUFFIX}\nobjectClass: device\nobjectClass: extensibleObject\n{name}: x\n"));
-        has(&node.finding("access rules").to_string(), &format!("every account read the password hashes in {name}"));
+        let finding = node.finding("access rules").to_string();
+        has(&finding, &format!("every account read the secrets in {name}"));
+        has(&finding, &format!("access to attrs={name} by * none"));
         let rules = format!("access to attrs={name} by * none\n{}", node.admin_ok(&["access", "show"]));
         succeeds(&set_rules(node, &rules), "");
         assert_eq!(node.finding("access rules")["level"], "ok");

@@ -65,7 +65,7 @@ fn a_load_names_what_389_has_barred_or_hidden() {
         ("pwdPolicySubentry: cn=a,cn=nsPwPolicyContainer,dc=x\nuserPassword: {CRYPT}!", "their own password policy"),
         ("description;vucsn-677c: x", "without -r"),
         ("\ndn: nsuniqueid=1+cn=a,dc=x\nobjectClass: device", "replication conflicts"),
-        ("passwordHistory: 20200101000000Z{SSHA}x", "read the password hashes in passwordHistory"),
+        ("passwordHistory: 20200101000000Z{SSHA}x", "read the secrets in passwordHistory"),
     ] {
         has(&mirror(node, lines), warning);
     }
@@ -103,4 +103,15 @@ fn an_import_implies_the_rules_whose_lack_schema_add_warns_about() {
     }
     load(node, &format!("dn: cn=a,{SUFFIX}\n{CLASSES}script: logon.bat\nteam: Admins\n"));
     assert_eq!(found(node, "(&(script=logon.bat)(script=log*)(team=admins)(team=adm*))"), Some(1));
+}
+
+#[test]
+fn schema_add_sums_up_a_warning_that_repeats() {
+    let cluster = ProcessCluster::start(single());
+    let node = &cluster.nodes[0];
+    let define = |at| format!("attributetype ( 1.2.{at} NAME 'a{at}' SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )\n");
+    let report =
+        text(&node.admin(&["schema", "add", &file(node, "own.schema", String::from_iter((0..50).map(define)))]));
+    assert_eq!(report.matches("no EQUALITY").count(), 11, "{report}");
+    has(&report, "each of 40 more");
 }

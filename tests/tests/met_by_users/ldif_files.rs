@@ -227,13 +227,27 @@ fn common_mistakes_get_advice_in_both_kinds_of_load() {
 }
 
 #[test]
-fn a_dry_run_names_every_unknown_attribute_and_the_accounts_that_opendj_has_disabled() {
+fn a_dry_run_names_every_unknown_attribute_and_still_warns() {
     let cluster = ProcessCluster::start(single());
-    let lines = "uidNumber: 1\netag: 1\nds-sync-hist: 1\nds-sync-hist: 2\nds-pwp-account-disabled: true\n";
-    let output = try_load(&cluster.nodes[0], format!("{TOP}{}", account(lines)), &["--dry-run"]);
-    for part in ["the schema lacks etag (1 value,", "lacks ds-sync-hist (2 values,", "has no effect in 1 account"] {
+    let unknown: String = (0..50).map(|at| format!("ds-pwp-password-changed-by-required-time{at}: 1\n")).collect();
+    let ldif = format!("{TOP}{}userPassword: {{KERBEROS}}a\n", account(&unknown));
+    let output = try_load(&cluster.nodes[0], ldif, &["--dry-run"]);
+    for part in ["required-time0 (1 value,", "required-time49 (1 value,", "{KERBEROS} will not work"] {
         fails(&output, part);
     }
+}
+
+#[test]
+fn a_load_warns_about_the_accounts_that_only_opendj_has_disabled() {
+    let cluster = loaded(single(), TOP);
+    let (node, name) = (&cluster.nodes[0], "ds-pwp-account-disabled");
+    let schema = format!("attributetype ( 1.2.3 NAME '{name}' SYNTAX 1.3.6.1.4.1.1466.115.121.1.7 )");
+    node.admin_ok(&["schema", "add", &file(node, "own.schema", schema)]);
+    let record = |(uid, lines)| {
+        format!("dn: {}\nobjectClass: account\nobjectClass: extensibleObject\n{name}: {lines}\n\n", dn(uid))
+    };
+    let ldif = [("a", "TRUE"), ("b", "FALSE"), ("c", "TRUE\nnsAccountLock: TRUE")].map(record).concat();
+    succeeds(&try_load(node, ldif, &[]), "has no effect in 1 account");
 }
 
 #[test]

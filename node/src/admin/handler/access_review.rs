@@ -1,7 +1,7 @@
 //! Reviews access rules before they change, and for `healthcheck`.
 
 use bindery_ctl::access::CLOSED;
-use bindery_directory::access::Rule;
+use bindery_directory::access::{PASSWORD_ATTRIBUTES, Rule};
 use bindery_directory::{DirectoryError, Exposure, ReadView, Settings};
 use tonic::Status;
 
@@ -12,11 +12,18 @@ use crate::admin::{rule_quirks, undefined};
 /// Describes who can read which password hashes.
 pub fn describe(Exposure { anonymous, attribute, dn }: &Exposure) -> String {
     let who = if *anonymous { "anyone, without a login," } else { "every account" };
-    format!("the access rules let {who} read the password hashes in {attribute} (at {dn})")
+    let what = if is_password(attribute) { "password hashes" } else { "secrets" };
+    format!("the access rules let {who} read the {what} in {attribute} (at {dn})")
 }
 
 pub fn remedy(exposure: &Exposure) -> String {
-    format!("put this rule first: access to attrs={} by self write by anonymous auth by * none", exposure.attribute)
+    // Whoever can replace the seed of their one-time passwords needs no second factor.
+    let grants = if is_password(&exposure.attribute) { "by self write by anonymous auth " } else { "" };
+    format!("put this rule first: access to attrs={} {grants}by * none", exposure.attribute)
+}
+
+fn is_password(attribute: &str) -> bool {
+    PASSWORD_ATTRIBUTES.iter().any(|own| own.eq_ignore_ascii_case(attribute))
 }
 
 /// Describes the result of [`ReadView::open_delegation`].

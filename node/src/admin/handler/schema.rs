@@ -1,5 +1,6 @@
 //! Lists, adds, replaces and drops schema definitions.
 
+use std::collections::BTreeMap;
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
@@ -16,6 +17,8 @@ use crate::admin::convert;
 
 /// gRPC sends an error in a header, which is limited to a few KiB.
 const ERROR_LINE_CHARS: usize = 800;
+/// A file of another server can lack the matching rules of hundreds of attributes.
+const SAME_CAVEATS_MAX: usize = 10;
 
 /// The OIDs of the built-in definitions.
 static SHIPPED: LazyLock<HashSet<String>> = LazyLock::new(|| {
@@ -51,6 +54,7 @@ pub fn prepare(view: &ReadView, files: &[File], replace: bool) -> Result<(AddSch
         if merged.is_empty() {
             reply.warnings.push(format!("{}: the file defines no attribute type and no object class", file.name));
         }
+        reply.warnings.extend(caveats(&file.name, &merged));
         for one in merged {
             let source = format!("{}: line {}", file.name, one.line);
             count(&one, &source, &mut reply);
@@ -76,9 +80,24 @@ pub fn prepare(view: &ReadView, files: &[File], replace: bool) -> Result<(AddSch
     Ok((reply, Some(command)))
 }
 
+fn caveats(file: &str, merged: &[Merged]) -> Vec<String> {
+    let (mut lines, mut counts) = (Vec::new(), BTreeMap::<_, usize>::new());
+    for Merged { line, name, caveat, .. } in merged {
+        let Some(caveat) = caveat else { continue };
+        let count = counts.entry(caveat).or_default();
+        *count += 1;
+        if *count <= SAME_CAVEATS_MAX {
+            lines.push(format!("{file}: line {line}: {name}: {caveat}"));
+        }
+    }
+    for (caveat, count) in counts.into_iter().filter(|(_, count)| *count > SAME_CAVEATS_MAX) {
+        lines.push(format!("{file}: likewise for each of {} more: {caveat}", count - SAME_CAVEATS_MAX));
+    }
+    lines
+}
+
 fn count(merged: &Merged, source: &str, reply: &mut AddSchemaReply) {
     let name = &merged.name;
-    reply.warnings.extend(merged.caveat.map(|caveat| format!("{source}: {name}: {caveat}")));
     match (&merged.verdict, merged.kind) {
         (Verdict::Present, _) => reply.present += 1,
         (Verdict::Widened(how), _) => {

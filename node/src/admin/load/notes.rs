@@ -13,6 +13,8 @@ use crate::admin::handler::{access_review, config};
 
 /// The input chooses the names of schemes and options, so the number of remarks needs a limit.
 const REMARKS_MAX: usize = 32;
+/// Unknown attributes have their own limit, so that they displace no warning.
+const UNKNOWN_ATTRIBUTES_MAX: usize = 100;
 /// A smaller load takes about a second on either path.
 const SLOW_ENTRIES_MIN: u64 = 1_000;
 
@@ -54,7 +56,9 @@ pub struct Remarks(Mutex<BTreeMap<Remark, (u64, u64)>>);
 impl Remarks {
     pub fn add(&self, remark: Remark, line: u64) {
         let mut all = self.0.lock();
-        if all.len() < REMARKS_MAX || all.contains_key(&remark) {
+        let is_name = |own: &Remark| matches!(own, Remark::UnknownAttribute(_));
+        let most = if is_name(&remark) { UNKNOWN_ATTRIBUTES_MAX } else { REMARKS_MAX };
+        if all.contains_key(&remark) || all.keys().filter(|own| is_name(own) == is_name(&remark)).count() < most {
             let (count, first) = all.entry(remark).or_insert((0, line));
             (*count, *first) = (*count + 1, line.min(*first));
         }

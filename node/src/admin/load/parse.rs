@@ -21,6 +21,8 @@ use crate::host::time::now_s;
 
 /// The input chooses the names of schemes and options. Real ones are shorter than this.
 const NAME_CHARS_MAX: usize = 32;
+/// No schema can define a longer name.
+const ATTRIBUTE_CHARS_MAX: usize = 128;
 
 /// Converts records to entries. Several threads can share one interpreter.
 pub struct Interpreter<'a> {
@@ -32,6 +34,8 @@ pub struct Interpreter<'a> {
     id_magic: IdMagic,
     /// When the load began, if the schema is that of 389 Directory Server.
     from_389_at_us: Option<i64>,
+    /// The schema has [`OPENDJ_DISABLED`]. Otherwise the refusal says what to do.
+    knows_opendj: bool,
     /// The number of cleartext passwords seen so far.
     clear_seen: AtomicU64,
 }
@@ -47,6 +51,7 @@ impl<'a> Interpreter<'a> {
     ) -> Interpreter<'a> {
         let from_389_at_us = schema.attribute("nsUniqueId").map(|_| now_s().cast_signed() * 1_000_000);
         Interpreter {
+            knows_opendj: schema.attribute(OPENDJ_DISABLED).is_some(),
             options,
             schema,
             settings,
@@ -129,6 +134,14 @@ impl<'a> Interpreter<'a> {
                 self.counters.remarks.add(Remark::From389(peculiarity), first_line);
             }
         }
+        let is_true = |name: &str| {
+            lines
+                .iter()
+                .any(|own| own.description.eq_ignore_ascii_case(name) && own.value.eq_ignore_ascii_case(b"true"))
+        };
+        if self.knows_opendj && is_true(OPENDJ_DISABLED) && !is_true("nsAccountLock") {
+            self.counters.remarks.add(Remark::DisabledInOpenDj, first_line);
+        }
         let mut clear = Vec::new();
         for (at, line) in lines.iter_mut().enumerate() {
             // No schema defines this name, so apply accepts only its OID.
@@ -145,9 +158,6 @@ impl<'a> Interpreter<'a> {
             }
             if line.description.bytes().any(|byte| byte == b';') {
                 self.note_unknown_options(line);
-            }
-            if line.description.eq_ignore_ascii_case(OPENDJ_DISABLED) && line.value.eq_ignore_ascii_case(b"true") {
-                self.counters.remarks.add(Remark::DisabledInOpenDj, line.line);
             }
             if self.options.dry_run {
                 self.note_unknown_attribute(line);
@@ -178,7 +188,9 @@ impl<'a> Interpreter<'a> {
     fn note_unknown_attribute(&self, line: &AttributeLine<'_>) {
         let name = line.description.split(';').next().unwrap_or_default();
         if self.schema.attribute(name).is_none() {
-            self.counters.remarks.add(Remark::UnknownAttribute(name.chars().take(NAME_CHARS_MAX).collect()), line.line);
+            self.counters
+                .remarks
+                .add(Remark::UnknownAttribute(name.chars().take(ATTRIBUTE_CHARS_MAX).collect()), line.line);
         }
     }
 

@@ -40,8 +40,8 @@ pub(super) fn missing_rule(def: &Def) -> Option<&'static str> {
     let Def::Attribute(def) = def else { return None };
     let is_comparable = family_of_syntax(def).is_some_and(|family| family != "octetString");
     (def.superior.is_none() && def.equality.is_none() && is_comparable).then_some(
-        "it has no EQUALITY, so filters cannot match its values; for a file of 389 or OpenDJ, run \"bindery schema drop\" \
-         before you load entries, and use \"bindery import-openldap\"",
+        "it has no EQUALITY, so equality filters find nothing; if you need them, drop it before you load entries, and \
+         add it with one (see docs/schema.md)",
     )
 }
 
