@@ -1,7 +1,6 @@
 //! Lists, adds, replaces and drops schema definitions.
 
-use std::collections::BTreeMap;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;
 
 use bindery_directory::command::Command;
