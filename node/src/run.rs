@@ -8,7 +8,6 @@ use bindery_ctl::tls::TlsError;
 use bindery_directory::{Directory, DirectoryError};
 use bindery_raft::{CaughtUpHook, Cluster, Errands, Options, StartError, SystemClock, SystemRandomness};
 use bindery_store::OsFiles;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -17,6 +16,7 @@ use crate::config::Config;
 use crate::host::client_threads::Spawner;
 use crate::host::lock::{self, LockError};
 use crate::host::memory::connection_bytes;
+use crate::host::signals::stop_signal;
 use crate::host::{descriptors, work_folder};
 use crate::ldap::{self, Server, ServerParts};
 use crate::limits;
@@ -247,17 +247,6 @@ async fn open_listeners(config: &Config) -> Result<Vec<ldap::Listening>, RunErro
         listeners.push(ldap::listen(listener).await?);
     }
     Ok(listeners)
-}
-
-/// Resolves with the name of the signal that stops this node.
-fn stop_signal() -> std::io::Result<impl Future<Output = &'static str>> {
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    Ok(async move {
-        tokio::select! {
-            _ = terminate.recv() => "SIGTERM",
-            _ = interrupt.recv() => "SIGINT",
-        }
-    })
 }
 
 /// Opens the directory. If a corrupt page prevents that, replaces the store with another node's

@@ -1,12 +1,12 @@
 //! Tests of the load generator, `bindery bench`.
 
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bindery_tests::client::{Client, search};
 use bindery_tests::peons;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary, signal};
-use bindery_tests::support::{dn, fails, loaded, patience, people, single};
+use bindery_tests::support::{dn, fails, loaded, people, single, wait_until};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -137,10 +137,7 @@ fn start_adding(node: &Node, arguments: &str) -> Child {
     bench.arg("bench").args(arguments.split(' ')).args(["--url", &node.ldap.to_string()]);
     let bench = bench.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("bindery runs");
     let (mut client, added) = (Client::admin(node.ldap).expect("a login"), search(SUFFIX, "(uid=bench.*)"));
-    let end = Instant::now() + patience();
-    while client.search(&added).expect("an answer").entries.is_empty() {
-        assert!(Instant::now() < end, "the benchmark adds nothing");
-    }
+    wait_until("the benchmark adds an entry", || !client.search(&added).expect("an answer").entries.is_empty());
     bench
 }
 

@@ -10,6 +10,7 @@
 //!   orders costly work, and `process` reports usage.
 //! * The log: `repeats` limits the rate of a line.
 //! * The clock: `time` reads it.
+//! * Signals: `signals` waits for the request to stop.
 
 pub mod background;
 pub mod client_threads;
@@ -26,6 +27,7 @@ pub mod relay;
 pub mod repeats;
 pub mod runtime;
 pub mod secrets;
+pub mod signals;
 pub mod time;
 pub mod units;
 pub mod work_folder;

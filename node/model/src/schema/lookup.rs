@@ -5,7 +5,7 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 use hashbrown::{Equivalent, HashMap};
 
 /// Maximum length of a name in a definition.
-pub(super) const MAX_NAME_BYTES: usize = 128;
+pub const MAX_NAME_BYTES: usize = 128;
 
 #[derive(Debug, Clone)]
 pub(super) struct NameMap<Id> {

@@ -25,6 +25,7 @@ mod text;
 
 use std::sync::Arc;
 
+pub use lookup::MAX_NAME_BYTES;
 pub use merge::{Merge, MergeMode, Merged, Verdict};
 pub use registry::Added;
 pub use text::slapd_keyword;

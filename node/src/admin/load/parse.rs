@@ -10,7 +10,7 @@ use bindery_directory::{EXCLUDE_ALL, IdMagic, Settings};
 use bindery_model::entry::AttributeDescription;
 use bindery_model::ldif::{AttributeLine, Change, Content, LdifError, LdifErrorKind, Record};
 use bindery_model::password::{self, MAX_CLEAR_BYTES};
-use bindery_model::schema::Schema;
+use bindery_model::schema::{MAX_NAME_BYTES, Schema};
 
 use super::from_389::Peculiarity;
 use super::job::{ClearPolicy, Options};
@@ -21,8 +21,6 @@ use crate::host::time::now_s;
 
 /// The input chooses the names of schemes and options. Real ones are shorter than this.
 const NAME_CHARS_MAX: usize = 32;
-/// No schema can define a longer name.
-const ATTRIBUTE_CHARS_MAX: usize = 128;
 
 /// Converts records to entries. Several threads can share one interpreter.
 pub struct Interpreter<'a> {
@@ -188,9 +186,7 @@ impl<'a> Interpreter<'a> {
     fn note_unknown_attribute(&self, line: &AttributeLine<'_>) {
         let name = line.description.split(';').next().unwrap_or_default();
         if self.schema.attribute(name).is_none() {
-            self.counters
-                .remarks
-                .add(Remark::UnknownAttribute(name.chars().take(ATTRIBUTE_CHARS_MAX).collect()), line.line);
+            self.counters.remarks.add(Remark::UnknownAttribute(name.chars().take(MAX_NAME_BYTES).collect()), line.line);
         }
     }
 

@@ -23,11 +23,11 @@ use bindery_ctl::output;
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED, EXIT_UNREACHABLE};
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use super::support::print_error;
 use crate::host::descriptors;
+use crate::host::signals::stop_signal;
 use client::BenchError;
 use driver::Outcome;
 use plan::{CONNECTIONS_MAX, Format, Plan};
@@ -215,13 +215,11 @@ async fn leave_no_entries(
     measure: impl Future<Output = Result<u8, BenchError>>,
     plan: &Plan,
 ) -> Result<u8, BenchError> {
-    let listen = |kind| signal(kind).map_err(BenchError::Signals);
-    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let signalled = stop_signal().map_err(BenchError::Signals)?;
     let mut measure = pin!(measure);
     tokio::select! {
         measured = &mut measure => return measured,
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
+        _ = signalled => {}
     }
     plan.interrupt();
     timeout(CLEAN_UP_MAX, measure).await.unwrap_or(Err(BenchError::Abandoned))
