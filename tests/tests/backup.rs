@@ -331,6 +331,37 @@ fn scheduled_backups_do_not_take_standard_output_for_a_folder() {
 }
 
 #[test]
+fn a_small_backup_counts_only_if_the_reader_of_its_pipe_takes_it() {
+    let cluster = support::loaded(single(), &people(3));
+    let node = &cluster.nodes[0];
+    let start = || {
+        let mut command = bindery(&["backup", "-", "--data", text(&node.data())]);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("bindery runs")
+    };
+    let whole = start().wait_with_output().expect("bindery ends");
+    assert!(whole.status.success());
+
+    let mut backup = start();
+    let pipe = backup.stdout.take().expect("a pipe");
+    let is_complete = || rustix::io::ioctl_fionread(&pipe).expect("a pipe") > whole.stdout.len() as u64 * 9 / 10;
+    wait_until("the pipe holds the backup", is_complete);
+    drop(pipe);
+    fails(&backup.wait_with_output().expect("bindery ends"), "the backup is incomplete");
+}
+
+#[test]
+fn a_dump_that_ends_within_a_line_is_loaded_with_a_warning() {
+    let cluster = support::loaded(single(), &people(3));
+    let (node, warning) = (&cluster.nodes[0], "the last line has no line break");
+    let dump = node.admin_ok(&["dump"]);
+    for (input, is_cut) in [(&dump[..], false), (dump.trim_end(), true)] {
+        let output = node.admin(&["load", "--existing", "replace", &support::file(node, "dump.ldif", input)]);
+        succeeds(&output, "");
+        assert_eq!(support::text(&output).contains(warning), is_cut);
+    }
+}
+
+#[test]
 fn a_compressed_backup_is_read_and_is_not_taken_for_ldif() {
     let cluster = support::loaded(single(), &people(3));
     let (backup, packed) = (cluster.path().join("backup"), cluster.path().join("backup.gz"));

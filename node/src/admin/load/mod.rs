@@ -92,7 +92,7 @@ async fn run(job: Job, requests: Streaming<LoadRequest>, _permit: OwnedSemaphore
     let Job { counters, replies, options, .. } = &job;
     let progress = tokio::spawn(show_progress(counters.clone(), replies.clone()));
     let (chunks, input) = mpsc::channel(CHUNK_QUEUE_LEN);
-    let receiving = tokio::spawn(receive::run(requests, chunks, options.mirror));
+    let receiving = tokio::spawn(receive::run(requests, chunks, options.mirror, counters.clone()));
     let mut input = Chunks::new(input);
     let begun = begin_bulk(&job, &mut input).await;
     let policies_before = job.shared.parts.directory.view().expiring_password_policies().unwrap_or_default();

@@ -24,9 +24,11 @@ pub const RANGE_ADVICE: &str =
 /// How OpenDJ and its relatives disable an account.
 pub const OPENDJ_DISABLED: &str = "ds-pwp-account-disabled";
 
-/// Something that the user should know about a value.
+/// Something that the user should know about the input.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Remark {
+    /// The input ends in the middle of a line.
+    OpenLastLine,
     /// No password can match a value of this scheme.
     UnusablePassword(String),
     /// An empty value of this attribute was dropped.
@@ -75,6 +77,11 @@ fn sentence(remark: &Remark, count: u64, line: u64) -> String {
             "dropped {} of {name}, which cannot be empty (first in line {line})",
             counted(count, "empty value", "empty values")
         ),
+        Remark::OpenLastLine => {
+            "warning: the last line has no line break; if the input was cut off, its last entry is \
+             incomplete, so load the whole file with --existing replace"
+                .to_owned()
+        }
         Remark::TakenUuid => format!(
             "warning: dropped the entryUUID of {}, because another entry has it (first in line {line}); an entry that \
              was renamed after the export is loaded a second time, under its old DN",

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, Read};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bindery_proto::admin::{LoadRequest, load_request};
@@ -9,6 +10,7 @@ use bytes::{Buf, Bytes};
 use tokio::sync::mpsc;
 use tonic::Streaming;
 
+use super::notes::Remark;
 use super::progress::Counters;
 
 /// A load whose client is idle for this long is aborted, because it blocks other loads.
@@ -30,8 +32,14 @@ pub enum Chunk {
 }
 
 /// Forwards chunks until the input ends or the receiver is dropped. With `whole_lines`, input
-/// that ends in the middle of a line counts as cut off.
-pub async fn run(mut requests: Streaming<LoadRequest>, chunks: mpsc::Sender<Chunk>, whole_lines: bool) {
+/// that ends in the middle of a line counts as cut off. Otherwise it only gets a remark, because
+/// many editors save files that way.
+pub async fn run(
+    mut requests: Streaming<LoadRequest>,
+    chunks: mpsc::Sender<Chunk>,
+    whole_lines: bool,
+    counters: Arc<Counters>,
+) {
     let mut is_in_line = false;
     loop {
         let chunk = match tokio::time::timeout(IDLE_TIMEOUT, requests.message()).await {
@@ -47,7 +55,12 @@ pub async fn run(mut requests: Streaming<LoadRequest>, chunks: mpsc::Sender<Chun
                 Some(load_request::Message::End(_)) if whole_lines && is_in_line => {
                     Chunk::Broken("its last line has no line break; add one if the file is complete".to_owned())
                 }
-                Some(load_request::Message::End(_)) => Chunk::End,
+                Some(load_request::Message::End(_)) => {
+                    if is_in_line {
+                        counters.remarks.add(Remark::OpenLastLine, 0);
+                    }
+                    Chunk::End
+                }
                 Some(load_request::Message::Begin(_) | load_request::Message::ExtendedBegin(_)) | None => {
                     Chunk::Broken("unexpected message".to_owned())
                 }

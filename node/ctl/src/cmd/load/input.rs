@@ -109,11 +109,12 @@ struct Unpacking<R>(R);
 
 impl<R: Read> Read for Unpacking<R> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        self.0.read(buffer).map_err(|error| {
-            std::io::Error::new(
-                error.kind(),
+        self.0.read(buffer).map_err(|error| match error.kind() {
+            std::io::ErrorKind::Unsupported => error,
+            kind => std::io::Error::new(
+                kind,
                 format!("cannot decompress the file, which may be damaged or cut off: {error}"),
-            )
+            ),
         })
     }
 }
@@ -232,5 +233,8 @@ mod tests {
         for cut in [&gzip, &zstd] {
             assert!(read(&cut[..cut.len() / 2]).is_err(), "a truncated file must be an error");
         }
+        // An empty frame with a window of 1 GiB.
+        let refusal = read(b"\x28\xb5\x2f\xfd\x00\xa0\x01\x00\x00").unwrap_err();
+        assert!(refusal.contains("zstd -d --long=31") && !refusal.contains("damaged"), "{refusal}");
     }
 }

@@ -30,6 +30,10 @@ impl<R: BufRead> Frames<R> {
                         return Err(ErrorKind::UnexpectedEof.into());
                     }
                 }
+                Err(FrameDecoderError::WindowSizeTooBig { .. }) => {
+                    let advice = "this file needs too much memory to decompress; use \"zstd -d --long=31\" first";
+                    return Err(Error::new(ErrorKind::Unsupported, advice));
+                }
                 Err(error) => return Err(Error::new(ErrorKind::InvalidData, error)),
             }
         }
