@@ -331,3 +331,45 @@ fn a_password_that_stays_keeps_its_restrictions() {
     apply(&last_change(node, &user), "revert");
     owner.bind(&user, "secret").unwrap().is(49);
 }
+
+#[test]
+fn a_password_that_was_removed_does_not_come_back() {
+    let (cluster, mut client) = start(1);
+    let (node, service) = (&cluster.nodes[0], format!("cn=service,{SUFFIX}"));
+    let bind = || Client::connect(node.ldap).unwrap().bind(&service, "its-password").unwrap().code;
+    let apply =
+        |index: &str, action| ldapmodify(node, &node.admin_ok(&["history", "--change", index, "--ldif", action]));
+    client.add(&service, &[("objectClass", &["organizationalRole"])]).unwrap().ok();
+    // The second class requires a password.
+    for classes in [&["organizationalRole"][..], &["organizationalRole", "simpleSecurityObject"]] {
+        let mut change = |classes: &[&str], passwords: &[&str]| {
+            let steps = [(Replace, "objectClass", classes), (Replace, "userPassword", passwords)];
+            client.modify(&service, &steps).unwrap().ok();
+            last_change(node, &service)
+        };
+        let (added, removed) = (change(classes, &["its-password"]), change(&classes[..1], &[]));
+        for (action, lost, gained) in [("repeat", &removed, &added), ("revert", &added, &removed)] {
+            change(classes, &["its-password"]);
+            assert_eq!(bind(), 0);
+            apply(lost, action);
+            assert_eq!(bind(), 49, "{action}");
+            apply(gained, action);
+            assert_eq!(bind(), 49, "{action}");
+            change(&classes[..1], &[]);
+        }
+    }
+}
+
+#[test]
+fn the_ldif_tells_where_a_setting_changed_and_to_what() {
+    let (cluster, mut client) = start(1);
+    let node = &cluster.nodes[0];
+    client.delete(BOB).unwrap().ok();
+    let since = history(node, &[BOB]).pop().unwrap();
+    node.admin_ok(&["config", "set", "references.attributes", "off"]);
+    for (action, advice, is_last) in [("repeat", "to set it to: off\n", true), ("revert", "to unset it\n", false)] {
+        let ldif = node.admin_ok(&["history", "--since", text(&since, "time"), "--ldif", action]);
+        has(&ldif, &format!("references.attributes; use bindery config {advice}"));
+        assert_eq!(ldif.find(advice) > ldif.find("changetype"), is_last, "{ldif}");
+    }
+}

@@ -61,7 +61,7 @@ pub(crate) use name::normal_name;
 pub use name::{folded_pattern, matches_empty_dn};
 pub use parse::{ParseError, parse, words};
 pub use peer::Peer;
-pub(crate) use preset::{FOREIGN_SECRETS, unhidden_secrets};
+pub(crate) use preset::{FOREIGN_SECRETS, TOKEN_SECRETS, unhidden_secrets};
 pub use preset::{PASSWORD_ATTRIBUTES, Preset, is_secret};
 pub(crate) use require::{no_access, require_known, require_tree_access};
 pub use rights::{Grant, Rights};

@@ -29,8 +29,8 @@ pub(crate) const FOREIGN_SECRETS: [&str; 6] =
     ["krb5Key", "ipaNTHash", "passwordHistory", "ntUserNtPassword", "netscapeReversiblePassword", "nsSymmetricKey"];
 
 /// The seeds of one-time passwords in FreeIPA and slapd, and FreeIPA's RADIUS secrets. They are
-/// apart from [`FOREIGN_SECRETS`], because that list affects what apply writes to the history.
-const TOKEN_SECRETS: [&str; 3] = ["ipatokenOTPkey", "ipatokenRadiusSecret", "oathSecret"];
+/// apart from [`FOREIGN_SECRETS`], because the history omits them only from a later feature level.
+pub(crate) const TOKEN_SECRETS: [&str; 3] = ["ipatokenOTPkey", "ipatokenRadiusSecret", "oathSecret"];
 
 /// Returns the names of the secrets that the presets do not hide.
 pub(crate) fn unhidden_secrets() -> impl Iterator<Item = &'static str> {

@@ -6,7 +6,7 @@ use super::modify_large::LargeChange;
 use crate::command::OPTIONS_LEVEL;
 use crate::error::DirectoryError;
 use crate::history::{Cause, ChangeRecord, Difference, RecordKind};
-use crate::settings::{Configuration, PHOTOS_LEVEL};
+use crate::settings::{Configuration, PHOTOS_LEVEL, SECRETS_LEVEL};
 use crate::tree::stored::Loaded;
 use crate::tree::{dit, out_of_line};
 use bindery_model::dn::MAX_DN_BYTES;
@@ -35,6 +35,8 @@ struct Differences<'a> {
     config: &'a Configuration,
     list: Vec<Difference>,
     bytes_left: usize,
+    /// Returns whether an empty list of values proves that the entry has none of this secret.
+    shows_absence: &'a dyn Fn(&AttributeDescription) -> bool,
 }
 
 /// Returns the values that only `old` has, and those that only `new` has, each in their order.
@@ -62,7 +64,12 @@ impl Differences<'_> {
         let mut difference =
             Difference { attribute: description.to_text(schema).unwrap_or_default(), ..Difference::default() };
         match self.bytes_left.checked_sub(removed.iter().chain(&added).map(|value| value.len() + 2).sum()) {
-            _ if secrets.contains(&description.id) => difference.secret = true,
+            _ if secrets.contains(&description.id) => {
+                difference.secret = true;
+                if (self.shows_absence)(description) {
+                    (difference.was_absent, difference.is_absent) = (old.is_empty(), new.is_empty());
+                }
+            }
             None => difference.too_large = true,
             Some(left) => {
                 self.bytes_left = left;
@@ -107,7 +114,13 @@ impl Batch {
         let none = Entry::new();
         let (before, after) = (old.map_or(&none, |old| &old.entry), new.unwrap_or(&none));
         let config = &*self.config;
-        let mut found = Differences { config, list: Vec::new(), bytes_left: VALUE_BYTES_MAX };
+        // Of out-of-line values, only those that change are at hand.
+        let shows_absence = &|description: &AttributeDescription| {
+            kind == RecordKind::Modify
+                && config.feature_level >= SECRETS_LEVEL
+                && large.iter().all(|change| change.description != *description)
+        };
+        let mut found = Differences { config, list: Vec::new(), bytes_left: VALUE_BYTES_MAX, shows_absence };
         found.compare(before, after, |description| old.is_some() && self.operational.changes_always(description.id));
         for change in large {
             let [removed, added] =

@@ -19,7 +19,7 @@ pub const ENTRIES_MAX: usize = 1000;
 pub const COMMAND_BYTES_MAX: usize = 20 << 20;
 /// The highest feature level that this release can apply. Each command states the level that it
 /// needs, and every node refuses it while the replicated level is lower.
-pub const FEATURE_LEVEL: u32 = 10;
+pub const FEATURE_LEVEL: u32 = 11;
 /// The feature level from which apply knows transactions, the controls of writes, and all of
 /// slapd's access rules.
 pub const PROTOCOL_LEVEL: u32 = 4;

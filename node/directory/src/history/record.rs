@@ -44,6 +44,12 @@ pub struct Difference {
     /// The values were too large to record.
     #[prost(bool, tag = "5")]
     pub too_large: bool,
+    /// A modify has given the entry its first value of this secret. From feature level 11.
+    #[prost(bool, tag = "6")]
+    pub was_absent: bool,
+    /// A modify has removed all values of this secret. From feature level 11.
+    #[prost(bool, tag = "7")]
+    pub is_absent: bool,
 }
 
 /// One change of one entry.

@@ -7,6 +7,7 @@ use super::replicated::Settings;
 use super::unique::Unique;
 use crate::access::{
     AccessRules, Asker, FOREIGN_SECRETS, Identity, LimitRules, Lookup, Mapping, PASSWORD_ATTRIBUTES, Peer, Rule,
+    TOKEN_SECRETS,
 };
 use crate::groups::{GroupRules, GroupSource, LastUrls, Link, Repair};
 use crate::index::Indexes;
@@ -26,6 +27,9 @@ pub(crate) const PHOTOS_LEVEL: u32 = 7;
 /// The feature level from which apply limits more of the work that an account can cause. It also
 /// closes gaps in the protection of accounts.
 pub(crate) const BOUNDS_LEVEL: u32 = 10;
+/// The feature level from which the history tells whether a secret is new or gone, and leaves out
+/// those of tokens.
+pub(crate) const SECRETS_LEVEL: u32 = 11;
 /// Secrets that the history leaves out in addition to the password attributes.
 const KEY_ATTRIBUTES: [&str; 4] = ["authPassword", "userPKCS12", "pKCS8PrivateKey", "oathSecret"];
 
@@ -97,8 +101,9 @@ impl Configuration {
             false => AccessRules::as_first_release(settings.access_rules_at(feature_level), &schema),
         };
         let foreign = FOREIGN_SECRETS.iter().filter(|_| feature_level >= BOUNDS_LEVEL);
-        let passwords =
-            PASSWORD_ATTRIBUTES.iter().chain(&KEY_ATTRIBUTES).chain(foreign).filter_map(|name| schema.attribute(name));
+        let tokens = TOKEN_SECRETS.iter().filter(|_| feature_level >= SECRETS_LEVEL);
+        let names = PASSWORD_ATTRIBUTES.iter().chain(&KEY_ATTRIBUTES).chain(foreign).chain(tokens);
+        let passwords = names.filter_map(|name| schema.attribute(name));
         let collective = schema.attributes().filter(|own| own.collective).map(|own| own.id);
         Configuration {
             access_uses_groups: has_relations

@@ -224,18 +224,6 @@ fn attribute_type(names: &str) -> String {
 }
 
 #[test]
-fn the_history_leaves_out_the_secrets_of_other_servers() {
-    for (mut node, is_secret) in both() {
-        node.run(schema_add::prepare(&node.view(), &ADMIN, attribute_type("'krb5Key'")).unwrap()).unwrap();
-        let before = head(&node);
-        node.add(GROUP, &[("objectClass", &["device", "extensibleObject"]), ("krb5Key", &["key"])]).unwrap();
-        let (_, record) = changes(&node.view(), before).remove(0);
-        let key = record.differences.iter().find(|own| own.attribute == "krb5Key").unwrap();
-        assert_eq!([key.secret, key.added.is_empty()], [is_secret; 2]);
-    }
-}
-
-#[test]
 fn an_attribute_keeps_the_first_name_that_a_pattern_spells() {
     let mut node = Node::raised();
     node.run(schema_add::prepare(&node.view(), &ADMIN, attribute_type("'tenantId'")).unwrap()).unwrap();

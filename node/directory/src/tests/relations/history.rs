@@ -1,7 +1,9 @@
 //! Tests what the history records, and for how long.
 
 use super::*;
+use crate::change::op::schema_add;
 use crate::history::{Mark, RecordKind};
+use crate::settings::{BOUNDS_LEVEL, SECRETS_LEVEL};
 use crate::{Applied, Restore};
 
 fn kinds(node: &Node, after: Position) -> Vec<RecordKind> {
@@ -145,4 +147,49 @@ fn the_format_rises_with_the_level_so_that_the_first_release_refuses_the_store()
     assert_eq!(format(&node), 1_u32.to_be_bytes());
     node.raise();
     assert_eq!(format(&node), 2_u32.to_be_bytes());
+}
+
+#[test]
+fn a_secret_is_new_or_gone_only_if_the_entry_had_or_has_no_value_of_it() {
+    for level in [SECRETS_LEVEL - 1, SECRETS_LEVEL] {
+        let mut node = two_people();
+        node.raise_to(level);
+        node.modify(ANN, &[(Add, "objectClass", &["extensibleObject"])]).unwrap();
+        // So many values are stored out of line.
+        let many: Vec<_> = (0..300).map(|at| format!("key{at}")).collect();
+        let many = &strs(&many)[..];
+        for (kind, values, expected) in [
+            (Add, &["one"][..], [true, false]),
+            (Add, &["two"], [false, false]),
+            (Delete, &["one"], [false, false]),
+            (Replace, many, [false, false]),
+            (Add, &["one"], [false, false]),
+            (Delete, &["one"], [false, false]),
+            (Replace, &["one"], [false, false]),
+            (Delete, &[], [false, true]),
+        ] {
+            let start = head(&node);
+            node.modify(ANN, &[(kind, "krbPrincipalKey", values)]).unwrap();
+            let differences = changes(&node.view(), start).remove(0).1.differences;
+            let found = Vec::from_iter(differences.iter().map(|own| [own.was_absent, own.is_absent]));
+            assert_eq!(found, [expected.map(|own| own && level == SECRETS_LEVEL)], "{kind:?} {}", values.len());
+        }
+    }
+}
+
+#[test]
+fn the_secrets_of_other_servers_are_left_out_from_their_level_on() {
+    for (name, first) in [("krb5Key", BOUNDS_LEVEL), ("ipatokenOTPkey", SECRETS_LEVEL)] {
+        for level in [first - 1, first] {
+            let mut node = two_people();
+            node.raise_to(level);
+            let definition = format!("attributetype ( 1.3.6.1.4.1.32473.1 NAME '{name}' SUP name )");
+            node.run(schema_add::prepare(&node.view(), &ADMIN, definition).unwrap()).unwrap();
+            let before = head(&node);
+            node.add(GROUP, &[("objectClass", &["device", "extensibleObject"]), (name, &["key"])]).unwrap();
+            let (_, record) = changes(&node.view(), before).remove(0);
+            let key = record.differences.iter().find(|own| own.attribute == name).unwrap();
+            assert_eq!([key.secret, key.added.is_empty()], [level == first; 2], "{name}");
+        }
+    }
 }

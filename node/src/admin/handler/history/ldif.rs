@@ -18,6 +18,8 @@ const DISABLED: &str = "nsAccountLock";
 const PASSWORD: &str = "userPassword";
 /// No password matches this value.
 const NO_PASSWORD: &[u8] = b"{CRYPT}!";
+/// A warning names the value of a setting only up to this size. Access rules can fill pages.
+const SETTING_BYTES_MAX: usize = 200;
 
 /// What an LDIF record does with its change.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,6 +37,16 @@ pub fn deletes_old_rdn(old: &Dn, new: &Dn, removed: usize, schema: &Schema) -> b
         [old, new].map(|dn| dn.rdn().into_iter().flat_map(Rdn::avas).map(key).collect::<Vec<_>>());
     let leaving = old_keys.iter().filter(|key| !new_keys.contains(key)).count();
     removed >= leaving.max(1)
+}
+
+/// Says how to change a setting by hand. The next records may depend on it.
+fn setting_advice(Difference { attribute, added, .. }: &Difference) -> String {
+    let how = match added.first() {
+        None => "unset it".into(),
+        Some(value) if value.len() > SETTING_BYTES_MAX || value.contains(&b'\n') => "change it".into(),
+        Some(value) => format!("set it to: {}", String::from_utf8_lossy(value)),
+    };
+    format!("LDIF cannot change the setting {attribute}; use bindery config to {how}")
 }
 
 /// A piece of LDIF, and warnings about what it leaves out.
@@ -81,6 +93,7 @@ impl Ldif<'_> {
         }
         for difference in &mut record.differences {
             std::mem::swap(&mut difference.removed, &mut difference.added);
+            std::mem::swap(&mut difference.was_absent, &mut difference.is_absent);
         }
         self.write(if is_permissive { Action::RevertPermissively } else { Action::Revert }, mark, record)
     }
@@ -91,13 +104,7 @@ impl Ldif<'_> {
         match record.kind() {
             RecordKind::BulkLoad => self.warn(mark, &record, "the entries of a bulk load are not recorded"),
             RecordKind::Setting => {
-                for Difference { attribute, .. } in &record.differences {
-                    self.warn(
-                        mark,
-                        &record,
-                        &format!("LDIF cannot change the setting {attribute}; use bindery config"),
-                    );
-                }
+                record.differences.iter().for_each(|setting| self.warn(mark, &record, &setting_advice(setting)));
             }
             RecordKind::Delete => {
                 self.begin(&title, &record.dn, "delete")?;
@@ -116,7 +123,12 @@ impl Ldif<'_> {
             }
             RecordKind::Modify => {
                 self.keep_restrictions(action, mark, &mut record);
-                let differences = self.take_writable(mark, &mut record);
+                let is_first = record.differences.iter().any(|own| own.attribute == PASSWORD && own.was_absent);
+                let mut differences = self.take_writable(mark, &mut record);
+                if is_first && self.requires_password(&differences) {
+                    let (attribute, added) = (PASSWORD.to_owned(), vec![NO_PASSWORD.to_vec()]);
+                    differences.push(Difference { attribute, added, ..Difference::default() });
+                }
                 self.modify(&title, &record.dn, &differences, action)?;
             }
             RecordKind::Rename => {
@@ -148,11 +160,11 @@ impl Ldif<'_> {
     /// Returns the differences that a client may write, and warns about those that lack values.
     fn take_writable(&mut self, mark: Mark, record: &mut ChangeRecord) -> Vec<Difference> {
         let mut differences = std::mem::take(&mut record.differences);
-        differences.retain(|Difference { attribute, secret, too_large, .. }| {
+        differences.retain(|Difference { attribute, secret, too_large, is_absent, .. }| {
             let name = attribute.split(';').next().unwrap_or_default();
             let why = match self.schema.attribute(name) {
                 Some(known) if known.no_user_modification => return false,
-                _ if *secret => "secrets are not recorded",
+                _ if *secret && !is_absent => "secrets are not recorded",
                 _ if *too_large => "its values were too large to record",
                 None => "the schema no longer has it",
                 Some(_) => return true,
@@ -163,7 +175,7 @@ impl Ldif<'_> {
         differences
     }
 
-    /// Returns whether the classes of a new entry require a password, which is never recorded.
+    /// Returns whether the added classes require a password, which is never recorded.
     fn requires_password(&self, attributes: &[Difference]) -> bool {
         let id = |name: &str| self.schema.attribute(name).map(|known| known.id);
         let classes = attributes.iter().filter(|own| id(&own.attribute) == self.schema.object_class_attribute());
@@ -188,10 +200,10 @@ impl Ldif<'_> {
             self.writer.attribute("control", PERMISSIVE_MODIFY.as_bytes())?;
         }
         self.writer.attribute("changetype", b"modify")?;
-        for Difference { attribute, removed, added, .. } in differences {
+        for Difference { attribute, removed, added, is_absent, .. } in differences {
             // A revert overwrites a later lock only with one that is at least as strong.
             let overwrites_lock = action == Action::Repeat || added == &[LOCKED_FOREVER.as_bytes()];
-            if attribute == RESET || overwrites_lock && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
+            if *is_absent || attribute == RESET || overwrites_lock && attribute.eq_ignore_ascii_case(LOCKED_TIME) {
                 self.step("replace", attribute, added)?;
                 continue;
             }

@@ -43,7 +43,7 @@ pub fn change(position: Position, record: ChangeRecord) -> RecordedChange {
         Cause::Reference => "reference",
         Cause::Login => "login",
     };
-    let values = |Difference { attribute, removed, added, secret, too_large }| {
+    let values = |Difference { attribute, removed, added, secret, too_large, .. }| {
         let [removed, added] = [removed, added].map(|values| values.into_iter().map(Into::into).collect());
         RecordedValues { name: attribute, removed, added, secret, too_large }
     };
