@@ -172,7 +172,7 @@ impl Writes {
         tokio::select! {
             biased;
             opened = self.shared.open(deadline) => opened,
-            why = self.shared.cluster.quorum_lost(), if self.is_impatient => Err(ProposeError::NotApplied { why }),
+            why = self.shared.cluster.writes_cut_off(), if self.is_impatient => Err(ProposeError::NotApplied { why }),
         }
     }
 

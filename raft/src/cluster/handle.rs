@@ -24,7 +24,7 @@ use crate::service::peer::PeerServer;
 use crate::service::raft::RaftServer;
 use crate::state::clocks::ClockStatus;
 use crate::state::inner::{Inner, Phase};
-use crate::state::outage::{NO_QUORUM, Outage, ROLL_CALL_AFTER, WithoutQuorum};
+use crate::state::outage::{NO_QUORUM, Outage, ROLL_CALL_AFTER, WithoutQuorum, ends_write};
 use crate::state::requests::Proposed;
 use crate::state::running::Running;
 use crate::status::{ClusterStatus, Role};
@@ -114,9 +114,20 @@ impl Cluster {
     /// than two election timeouts since the call. An election or a slow disk does not trigger it.
     pub async fn quorum_lost(&self) -> String {
         let mut outage = Outage::default();
+        self.await_outage(|running| outage.is_confirmed(running)).await
+    }
+
+    /// Works like [`Cluster::quorum_lost`] for a write that has not been proposed yet. It resolves
+    /// sooner if the outage has just ended another write.
+    pub async fn writes_cut_off(&self) -> String {
+        let mut outage = Outage::default();
+        self.await_outage(|running| ends_write(running, outage.is_confirmed(running), true)).await
+    }
+
+    async fn await_outage(&self, mut is_found: impl FnMut(&Running) -> bool) -> String {
         loop {
             tokio::time::sleep(ROLL_CALL_AFTER).await;
-            if self.inner.running().is_some_and(|running| outage.is_confirmed(&running)) {
+            if self.inner.running().is_some_and(|running| is_found(&running)) {
                 return NO_QUORUM.to_owned();
             }
         }

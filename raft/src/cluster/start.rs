@@ -244,6 +244,7 @@ async fn run(inner: &Arc<Inner>, member: Membership) -> Result<(), StartError> {
         forwarder,
         roll_calls,
         quorums_heard: AtomicU64::new(0),
+        last_failed_write: parking_lot::Mutex::new(None),
         receiving: tokio::sync::Mutex::new(()),
         changes: tokio::sync::Mutex::new(()),
         clocks: Clocks::new(inner.clock.clone()),

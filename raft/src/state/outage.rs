@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Duration, Instant};
 
-use super::running::Running;
+use super::running::{Running, Signs};
 
 /// The diagnostic message for a request that ends because of an outage.
 pub(crate) const NO_QUORUM: &str = "this node cannot reach a majority of the voters";
@@ -26,11 +26,29 @@ pub(crate) enum WithoutQuorum {
     Fail,
 }
 
-/// The number of successful roll calls, and the commit index.
-type Signs = (u64, Option<u64>);
+/// Returns whether a write should fail, and remembers that. It must if its own wait `is_confirmed`.
+///
+/// It `may_fail_early` if no sign has come since a recent failure. A client that writes serially,
+/// such as a Kerberos KDC at each login, would fall ever further behind if each write waited anew.
+pub(crate) fn ends_write(running: &Running, is_confirmed: bool, may_fail_early: bool) -> bool {
+    let (mut last, signs) = (running.last_failed_write.lock(), signs(running));
+    // The roll call of that failure lasts twice as long, so it would have found a quorum.
+    let goes_on = last.is_some_and(|(at, seen)| at.elapsed() < running.contact_timeout() && seen == signs);
+    let fails = is_confirmed || may_fail_early && goes_on;
+    if fails {
+        let _ = running.roll_calls.try_send(());
+        *last = Some((Instant::now(), signs));
+    }
+    fails
+}
+
+fn signs(running: &Running) -> Signs {
+    let committed = running.raft.metrics().borrow_watched().local_committed.map(|id| id.index);
+    (running.quorums_heard.load(Ordering::Relaxed), committed)
+}
 
 /// Measures for how long one request has seen no sign of a quorum. Each request starts from zero,
-/// so none fails because of an outage that has just ended.
+/// so it does not give up on a command in flight because of an outage that has just ended.
 #[derive(Default)]
 pub(crate) struct Outage {
     last: Option<(Instant, Signs)>,
@@ -40,8 +58,7 @@ pub(crate) struct Outage {
 impl Outage {
     /// Returns whether the request should give up. Call it at least every [`ROLL_CALL_AFTER`].
     pub fn is_confirmed(&mut self, running: &Running) -> bool {
-        let committed = running.raft.metrics().borrow_watched().local_committed.map(|id| id.index);
-        let silence = self.observe(Instant::now(), (running.quorums_heard.load(Ordering::Relaxed), committed));
+        let silence = self.observe(Instant::now(), signs(running));
         if silence >= ROLL_CALL_AFTER {
             // A full queue means that a roll call is already due.
             let _ = running.roll_calls.try_send(());

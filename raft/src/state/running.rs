@@ -27,6 +27,9 @@ use crate::rpc::envelope::Envelope;
 use crate::rpc::stalls::Stalls;
 use crate::types::{StoredMembership, TC, Vote};
 
+/// The signs of a quorum: the number of successful roll calls, and the commit index.
+pub(crate) type Signs = (u64, Option<u64>);
+
 pub(crate) struct Running {
     pub id: u64,
     pub cluster_id: [u8; 16],
@@ -44,6 +47,8 @@ pub(crate) struct Running {
     pub roll_calls: mpsc::Sender<()>,
     /// The number of roll calls that have found a quorum.
     pub quorums_heard: AtomicU64,
+    /// When a write last failed for lack of a quorum, and the signs at that time.
+    pub last_failed_write: parking_lot::Mutex<Option<(Instant, Signs)>>,
     /// Held while this node receives a snapshot.
     pub receiving: Mutex<()>,
     /// Held while this node changes the membership.

@@ -11,7 +11,7 @@ use crate::codec::MAX_COMMAND_BYTES;
 use crate::error::ProposeError;
 use crate::state::inner::{Inner, Phase};
 use crate::state::leader::Leader;
-use crate::state::outage::{NO_QUORUM, Outage, WithoutQuorum};
+use crate::state::outage::{NO_QUORUM, Outage, WithoutQuorum, ends_write};
 use crate::state::proposals::Sender;
 use crate::state::requests::{Attempt, Proposal, Proposed};
 use crate::state::running::Running;
@@ -42,7 +42,7 @@ impl Inner {
         // Set once an attempt has had an unknown outcome. The command may then be in a log, so the
         // result can no longer be "not applied".
         let mut lost = None;
-        let mut outage = Outage::default();
+        let (mut outage, mut has_paused) = (Outage::default(), false);
         let mut is_cut_off = |running: &Running| without_quorum == WithoutQuorum::Fail && outage.is_confirmed(running);
         loop {
             let until = if lost.is_some() { deadline } else { give_up };
@@ -58,7 +58,12 @@ impl Inner {
                     why
                 }
             };
-            if self.running().is_some_and(|running| is_cut_off(&running)) {
+            // An earlier verdict never makes an outcome unknown. One pause keeps a client that
+            // retries at once from taking a whole core.
+            let may_fail_early = without_quorum == WithoutQuorum::Fail && lost.is_none() && has_paused;
+            if let Some(running) = self.running()
+                && ends_write(&running, is_cut_off(&running), may_fail_early)
+            {
                 let why = NO_QUORUM.to_owned();
                 return Err(if lost.is_some() {
                     ProposeError::Unknown { why }
@@ -75,6 +80,7 @@ impl Inner {
                 });
             }
             tokio::time::sleep(RETRY_PAUSE).await;
+            has_paused = true;
         }
     }
 

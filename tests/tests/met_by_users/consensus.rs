@@ -42,9 +42,27 @@ fn u16_without_a_quorum_clients_get_their_answer_within_two_seconds() {
         eventually(node, |node| answers(node, "/ready?write", 503, ""));
         promptly(|| describe("refused")).is(51);
     });
+    // A Kerberos KDC has one thread, and writes at each login.
+    let began = Instant::now();
+    (0..20).for_each(|_| drop(describe("refused").unwrap().is(51)));
+    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
     others(Signal::CONT);
-    assert!(!cluster.equal_dumps().contains("description: refused"));
+    wait_until("writes resume", || describe("after").unwrap().code == 0);
+    assert!(!node.admin_ok(&["history", SUFFIX]).contains("description: refused"));
+    cluster.equal_dumps();
     login(node, "u0");
+}
+
+#[test]
+fn a_node_that_has_not_written_yet_also_refuses_a_series_of_writes_quickly() {
+    let cluster = loaded(with_tls(), &people(1));
+    let alone = (1..3).find(|n| *n != cluster.leader()).unwrap();
+    let mut writer = Client::admin(cluster.nodes[alone].ldap).unwrap();
+    eventually(&cluster.nodes[alone], |node| found(node, "(uid=u0)") == Some(1));
+    (0..3).filter(|n| *n != alone).for_each(|n| signal(cluster.nodes[n].pid(), Signal::STOP));
+    let began = Instant::now();
+    (0..20).for_each(|_| drop(writer.modify(SUFFIX, &[(Replace, "description", &["x"])]).unwrap()));
+    assert!(began.elapsed() < Duration::from_secs(15), "{:?}", began.elapsed());
 }
 
 #[test]

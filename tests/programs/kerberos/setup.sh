@@ -1,0 +1,1 @@
+zcat -f /usr/share/doc/krb5-kdc-ldap/kerberos.schema* | bindery schema add -
