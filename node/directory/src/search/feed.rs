@@ -205,8 +205,9 @@ impl Feed<'_> {
             let guesses_groups = self.presenter.tests_groups && self.rights_depend.on_values;
             let guesses_match = is_guess || may_cross && (guesses_groups || kind == RecordKind::Rename);
             let dn = if self.rights_depend_on_others() { "" } else { old_dn };
-            let silence =
-                if now == Standing::Unknown && self.request.for_replica { Update::Postponed } else { Update::None };
+            let is_open = self.request.for_replica
+                && (now == Standing::Unknown || !is_current && self.may_have_gained(record, (&record.dn, new))?);
+            let silence = if is_open { Update::Postponed } else { Update::None };
             return Ok(match before {
                 Standing::OutOfScope => silence,
                 _ if guesses_rights => Update::Left { dn: "" },
@@ -222,7 +223,7 @@ impl Feed<'_> {
         }
         let is_new = kind == RecordKind::Add
             || before != Standing::InResult
-            || is_guess && self.request.for_replica && (self.filter_tests_values() || self.rights_depend.on_values);
+            || is_guess && self.request.for_replica && self.may_have_lacked(record, (old_dn, old))?;
         let mut picker = std::mem::take(&mut self.picker);
         let (large, _) = self.show(record, &image, (&record.dn, new), |shown| {
             self.presenter.encode(shown, &record.dn, &mut picker, &mut 0)
@@ -234,6 +235,31 @@ impl Feed<'_> {
             None if kind == RecordKind::Delete => Update::Deleted { attributes },
             None => Update::Present { attributes, is_new },
         })
+    }
+
+    /// Returns whether an add or a rename may have left the entry in the result, although its
+    /// later values do not match. [`Self::may_have_lacked`] would then assume that it was sent.
+    fn may_have_gained(&self, record: &ChangeRecord, new: Named<'_>) -> Result<bool, OpError> {
+        let has_all_values = matches!(record.kind(), RecordKind::Add | RecordKind::Rename);
+        if !has_all_values || self.rights_depend.on_values || !self.filter_tests_values() {
+            return Ok(false);
+        }
+        let then = self.standing(record, &Image::recorded(self.view.schema(), record, None)?, new)?;
+        Ok(matches!(then, Standing::InResult | Standing::Unknown))
+    }
+
+    /// Returns whether the entry may have been outside the result before `record`, although its
+    /// later values match. Some clients overlook a rename that arrives as a new entry.
+    fn may_have_lacked(&self, record: &ChangeRecord, old: Named<'_>) -> Result<bool, OpError> {
+        if self.rights_depend.on_values || !self.filter_tests_values() {
+            return Ok(self.rights_depend.on_values);
+        }
+        // Only the record of a rename has all values.
+        if record.kind() != RecordKind::Rename {
+            return Ok(true);
+        }
+        let before = Image::recorded(self.view.schema(), record, None)?.undone(self.view, record)?;
+        Ok(self.standing(record, &before, old)? != Standing::InResult)
     }
 
     /// Returns whether `change` may alter what the client can read of other entries.

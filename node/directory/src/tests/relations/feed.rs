@@ -372,6 +372,25 @@ fn a_deletion_is_reported_with_what_every_outcome_of_the_rules_shows() {
 }
 
 #[test]
+fn a_rename_is_no_new_entry_merely_because_a_modify_follows() {
+    for (description, expected) in [("d0", false), ("d1", true)] {
+        let mut node = two_people();
+        node.modify(ANN, &[(Replace, "description", &[description])]).unwrap();
+        let start = head(&node);
+        node.rename(ANN, "uid=eve", true, None).unwrap();
+        node.modify(&ANN.replace("ann", "eve"), &[(Replace, "description", &["d0"]), (Add, "l", &["x"])]).unwrap();
+        let (view, ask) = (node.view(), Ask { for_replica: true, filter: "(description=d0)", ..Ask::default() });
+        let rename = view.next_parsed_change(start).unwrap().unwrap();
+        let is_expected = ask.with_request(|request| {
+            view.with_feed(request, &ADMIN, |feed| {
+                Ok(matches!(feed.update(&rename)?, Update::Present { is_new, .. } if is_new == expected))
+            })
+        });
+        assert!(is_expected.unwrap(), "{description}");
+    }
+}
+
+#[test]
 fn a_name_that_is_too_long_does_not_stop_a_replica() {
     let mut node = Node::raised();
     let (unit, long) = (format!("ou=a,{TOP}"), format!("ou={}", "x".repeat(33_000)));
