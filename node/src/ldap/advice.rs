@@ -14,6 +14,7 @@ const NO_CONFIG_ENTRIES: &str = "Bindery has no cn=config, because its settings 
 const NO_SCHEMA_WRITES: &str = "the schema cannot be changed over LDAP: use `bindery schema add`";
 /// The example repeats nothing from the request, where the name may be a mistyped password.
 const FULL_DN: &str = "to log in, use the full DN, for example uid=ada,ou=people,dc=example,dc=com";
+const USE_THE_GROUP: &str = "to change memberOf, change the group's members";
 
 /// Completes the answer to `request`. The result code never changes.
 pub fn for_request(connection: &Connection, request: &Request<'_>, answer: Answer) -> Answer {
@@ -42,6 +43,9 @@ pub fn for_target(connection: &Connection, dn: &[u8], answer: Answer) -> Answer 
     }
     let view = connection.server.reads.latest();
     let answer = answer.spelled(&view);
+    if answer.diagnostic() == "attribute memberOf is maintained by the server" {
+        return answer.advising(USE_THE_GROUP);
+    }
     if answer.code() == ResultCode::NO_SUCH_OBJECT && dn.eq_ignore_ascii_case(SUBSCHEMA_DN.as_bytes()) {
         return answer.advising(NO_SCHEMA_WRITES);
     }

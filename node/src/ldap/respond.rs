@@ -94,6 +94,10 @@ impl Answer {
         Answer::new(code, error.to_string())
     }
 
+    pub fn diagnostic(&self) -> &str {
+        &self.diagnostic
+    }
+
     pub fn code(&self) -> ResultCode {
         self.code
     }

@@ -20,7 +20,7 @@ const CERTIFICATE: &str = "\
     OPWd4aIcItupcsBnQgt/kFsNZbJz07RXwo5yRK4HV8F/beuzDA==";
 
 /// Runs a program of ldap-utils as the administrator. None of them follows referrals by default.
-fn tool(node: &Node, program: &str, arguments: &[&str]) -> Output {
+pub fn tool(node: &Node, program: &str, arguments: &[&str]) -> Output {
     let url = format!("ldap://{}", node.ldap);
     Command::new(program)
         .args(["-x", "-H", &url, "-D", ADMIN_DN, "-w", ADMIN_PASSWORD])
@@ -75,6 +75,29 @@ fn u04_requests_for_cn_config_name_the_commands() {
     let definition = "( 1.2.3.4 NAME 'tag' SUP name )";
     let refusal = admin(&cluster.nodes[0]).modify("cn=subschema", &[(Add, "attributeTypes", &[definition])]);
     has(&refusal.unwrap().is(32).diagnostic, "bindery schema add");
+}
+
+#[test]
+fn a_write_to_member_of_is_referred_to_the_group() {
+    let cluster = loaded(single(), TOP);
+    let refusal = admin(&cluster.nodes[0]).modify(SUFFIX, &[(Add, "memberof", &[SUFFIX])]);
+    has(&refusal.unwrap().is(19).diagnostic, "change the group's members");
+}
+
+#[test]
+fn the_subschema_can_show_posix_groups_as_structural() {
+    let cluster = loaded(single(), TOP);
+    let mut client = admin(&cluster.nodes[0]);
+    let before = values(&mut client, "cn=Subschema", "objectClasses");
+    cluster.nodes[0].admin_ok(&["config", "set", "schema.show_structural", "posixGroup"]);
+    fails(&cluster.nodes[0].admin(&["config", "set", "schema.show_structural", "posixAccount"]), "WHEN-ALONE");
+    let mut changed = values(&mut client, "cn=Subschema", "objectClasses");
+    changed.retain(|class| !before.contains(class));
+    let rest = "MUST gidNumber MAY ( cn $ userPassword $ memberUid $ description )";
+    assert_eq!(changed, [format!("( 1.3.6.1.1.1.2.2 NAME 'posixGroup' SUP top STRUCTURAL {rest} )")]);
+    let mixed: &[(&str, &[&str])] =
+        &[("objectClass", &["groupOfNames", "posixGroup"]), ("member", &[SUFFIX]), ("gidNumber", &["7"])];
+    client.add(&format!("cn=mixed,{SUFFIX}"), mixed).unwrap().ok();
 }
 
 #[test]

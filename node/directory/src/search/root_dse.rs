@@ -4,6 +4,7 @@ use super::emit::{Picker, SearchItem};
 use super::selection::Selection;
 use crate::access::{EVERYTHING, Identity, Rights};
 use crate::error::{OpError, OpErrorKind};
+use crate::settings::SHOWN_STRUCTURAL;
 use crate::state::view::ReadView;
 use crate::tree::name::Name;
 use crate::tree::stamp::generalized_time;
@@ -120,7 +121,9 @@ impl ReadView {
             }
         }
         self.push(&mut entry, "cn", b"Subschema".to_vec());
-        for (name, values) in self.config.schema.subschema_attributes() {
+        let names = self.settings().effective(SHOWN_STRUCTURAL).split(' ');
+        let structural: Vec<_> = names.filter_map(|name| self.schema().object_class_id(name.as_bytes())).collect();
+        for (name, values) in self.config.schema.subschema_attributes(&structural) {
             for value in values {
                 self.push(&mut entry, name, value.into_bytes());
             }

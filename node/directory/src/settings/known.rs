@@ -31,6 +31,9 @@ pub(crate) const PASSWORD_POLICY: &str = "password.policy";
 /// The setting that lists the attribute options under which clients can store values.
 pub(crate) const ATTRIBUTE_OPTIONS: &str = "attributes.options";
 
+/// The setting that lists the auxiliary classes that the subschema shows as structural.
+pub(crate) const SHOWN_STRUCTURAL: &str = "schema.show_structural";
+
 /// The setting that maps the names of SASL clients to entries.
 pub const AUTHZ_REGEXP: &str = "authz.regexp";
 
@@ -78,6 +81,8 @@ enum Syntax {
     Options,
     GroupKinds,
     References,
+    /// Object classes that can be both structural and auxiliary.
+    DualClasses,
     IdRanges,
     Word,
     Dn,
@@ -281,6 +286,12 @@ pub const KNOWN_SETTINGS: &[KnownSetting] = &[
         syntax: Syntax::Choice(&["named", "users"]),
     },
     KnownSetting {
+        name: SHOWN_STRUCTURAL,
+        default: OFF,
+        about: "Classes such as posixGroup that the subschema shows as structural, although they can be auxiliary too",
+        syntax: Syntax::DualClasses,
+    },
+    KnownSetting {
         name: UNIQUE,
         default: "",
         about: "Attributes whose values must be unique across entries",
@@ -323,6 +334,12 @@ impl KnownSetting {
             }
             Syntax::References => {
                 return self.check_words(&value.replace(',', " "), |word| Reference::parse(word, schema).map(drop));
+            }
+            Syntax::DualClasses => {
+                return self.check_words(&value.replace(',', " "), |word| {
+                    let class = schema.object_class(word).filter(|class| class.structural_when_alone);
+                    class.map(drop).ok_or_else(|| format!("choose {}", self.values()))
+                });
             }
             Syntax::IdRanges => {
                 let mut seen = BTreeSet::new();
@@ -389,6 +406,7 @@ impl KnownSetting {
             Syntax::Limit => format!("a number above 0, or {UNLIMITED}"),
             Syntax::Options => format!("options like phonetic and prefixes like lang-, or {OFF} to allow all"),
             Syntax::GroupKinds => format!("words like groupOfNames:member, or {OFF}"),
+            Syntax::DualClasses => format!("object classes that have X-STRUCTURAL-WHEN-ALONE, or {OFF}"),
             Syntax::References => format!("attribute names, or {OFF}"),
             Syntax::IdRanges => {
                 format!("words like uidNumber=10000-59999 or uidNumber,gidNumber=10000-59999, or {OFF}")

@@ -18,7 +18,7 @@ pub use configuration::CONFORMANCE_LEVEL;
 pub(crate) use configuration::{BOUNDS_LEVEL, Configuration, PHOTOS_LEVEL, RELATIONS_LEVEL, SECRETS_LEVEL};
 pub use in_force::{InForce, ProxyPolicy, Screen, SearchLimits};
 pub use known::{ACCESS_RULES, AUTHZ_REGEXP, KNOWN_SETTINGS, KnownSetting, LIMIT_RULES, UNIQUE};
-pub(crate) use known::{ATTRIBUTE_OPTIONS, ID_MAGIC, ID_RANGES, REFERENCE_PLACEHOLDER};
+pub(crate) use known::{ATTRIBUTE_OPTIONS, ID_MAGIC, ID_RANGES, REFERENCE_PLACEHOLDER, SHOWN_STRUCTURAL};
 pub(crate) use plain_names::is_respelled;
 pub(crate) use relations::{IdRange, Reference};
 pub(crate) use replicated::NAMING_CONTEXTS_MAX;

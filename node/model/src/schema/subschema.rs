@@ -1,14 +1,16 @@
 //! Publishes the schema in the subschema subentry (RFC 4512, 4.2).
 
-use super::Schema;
+use super::compile::WHEN_ALONE;
+use super::{ObjectClass, ObjectClassId, ObjectClassKind, Schema, parse};
 use crate::matching_rule::{DN_RELATION_RULES, IN_CHAIN_RULE, MatchingRule, RuleKind};
 use crate::syntax::Syntax;
 
 impl Schema {
-    /// Returns the names and values of the attributes that describe the schema.
-    pub fn subschema_attributes(&self) -> Vec<(&'static str, Vec<String>)> {
+    /// Returns the names and values of the attributes that describe the schema. The classes in
+    /// `structural` appear with that kind, if they can have it.
+    pub fn subschema_attributes(&self, structural: &[ObjectClassId]) -> Vec<(&'static str, Vec<String>)> {
         vec![
-            ("objectClasses", self.object_classes().map(|class| class.text.clone()).collect()),
+            ("objectClasses", self.object_classes().map(|class| describe_class(class, structural)).collect()),
             ("attributeTypes", self.attributes().map(|attribute| attribute.text.clone()).collect()),
             ("ldapSyntaxes", Syntax::all().map(describe_syntax).collect()),
             ("matchingRules", MatchingRule::all().map(describe_rule).chain(describe_filter_rules()).collect()),
@@ -39,6 +41,18 @@ impl Schema {
         };
         Some(format!("( {} NAME '{}' APPLIES {applies} )", rule.oid(), rule.name()))
     }
+}
+
+fn describe_class(class: &ObjectClass, structural: &[ObjectClassId]) -> String {
+    if class.structural_when_alone
+        && structural.contains(&class.id)
+        && let Ok(mut def) = parse::object_class(&class.text)
+    {
+        def.kind = ObjectClassKind::Structural;
+        def.extensions.retain(|(keyword, _)| !keyword.eq_ignore_ascii_case(WHEN_ALONE));
+        return def.to_text();
+    }
+    class.text.clone()
 }
 
 fn describe_syntax(syntax: Syntax) -> String {

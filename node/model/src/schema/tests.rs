@@ -416,7 +416,7 @@ objectclass ( 2.5.6.6 NAME 'person' SUP top STRUCTURAL MUST cn MAY ( sn $ zOne $
 fn subschema_can_be_read_again() {
     let schema = Schema::shipped();
     let mut text = String::from("dn: cn=Subschema\n");
-    for (name, values) in schema.subschema_attributes() {
+    for (name, values) in schema.subschema_attributes(&[]) {
         assert!(!values.is_empty(), "{name}");
         for value in values {
             text += &format!("{name}: {value}\n");

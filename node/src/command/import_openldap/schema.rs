@@ -31,6 +31,14 @@ fn is_slapd_definition(text: &str, merge: &Merge) -> bool {
     })
 }
 
+/// Returns whether `posixGroup` is structural, as in `nis.schema`.
+pub fn has_structural_groups(directives: &[Directive]) -> bool {
+    directives.iter().filter(|one| keyword(one) == Some("objectclass")).any(|one| {
+        let has = |word: &str| one.text.split_whitespace().any(|own| own.eq_ignore_ascii_case(word));
+        has("'posixGroup'") && has("STRUCTURAL")
+    })
+}
+
 /// Returns the resulting schema and the text of the definitions to add.
 pub fn collect(directives: &[Directive], notes: &mut Notes) -> (Schema, String) {
     let mut merge = Merge::new(Schema::shipped());

@@ -122,6 +122,15 @@ fn said(plan: &Plan, directive: &str) -> Vec<(Outcome, String)> {
 }
 
 #[test]
+fn the_subschema_keeps_the_kind_of_posix_groups() {
+    for (kind, is_set) in [("STRUCTURAL", true), ("AUXILIARY", false)] {
+        let class = format!("objectclass ( 1.3.6.1.1.1.2.2 NAME 'posixGroup' SUP top {kind} MUST gidNumber )");
+        let plan = read(&format!("{class}\ndatabase mdb\nsuffix dc=example,dc=com\n"));
+        assert_eq!(plan.settings.contains("set schema.show_structural posixGroup\n"), is_set);
+    }
+}
+
+#[test]
 fn both_formats_produce_the_same_plan() {
     for plan in [read(CONF), read(LDIF)] {
         assert_eq!(

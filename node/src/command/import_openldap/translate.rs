@@ -53,6 +53,9 @@ pub fn plan(directives: &[Directive]) -> Plan {
     if !suffixes.is_empty() {
         // Programs compare DNs as strings with those that they got from slapd.
         translation.lines.push("set names.escape hex".to_owned());
+        if schema::has_structural_groups(directives) {
+            translation.lines.push("set schema.show_structural posixGroup".to_owned());
+        }
     }
     translation.administrator = layout.main_root_dn().map(str::to_owned);
     let global = translation.section(&layout.global, None);
