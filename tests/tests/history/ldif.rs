@@ -335,29 +335,43 @@ fn a_password_that_stays_keeps_its_restrictions() {
 #[test]
 fn a_password_that_was_removed_does_not_come_back() {
     let (cluster, mut client) = start(1);
-    let (node, service) = (&cluster.nodes[0], format!("cn=service,{SUFFIX}"));
-    let bind = || Client::connect(node.ldap).unwrap().bind(&service, "its-password").unwrap().code;
-    let apply =
-        |index: &str, action| ldapmodify(node, &node.admin_ok(&["history", "--change", index, "--ldif", action]));
-    client.add(&service, &[("objectClass", &["organizationalRole"])]).unwrap().ok();
-    // The second class requires a password.
-    for classes in [&["organizationalRole"][..], &["organizationalRole", "simpleSecurityObject"]] {
-        let mut change = |classes: &[&str], passwords: &[&str]| {
-            let steps = [(Replace, "objectClass", classes), (Replace, "userPassword", passwords)];
-            client.modify(&service, &steps).unwrap().ok();
-            last_change(node, &service)
-        };
-        let (added, removed) = (change(classes, &["its-password"]), change(&classes[..1], &[]));
-        for (action, lost, gained) in [("repeat", &removed, &added), ("revert", &added, &removed)] {
-            change(classes, &["its-password"]);
-            assert_eq!(bind(), 0);
-            apply(lost, action);
-            assert_eq!(bind(), 49, "{action}");
-            apply(gained, action);
-            assert_eq!(bind(), 49, "{action}");
-            change(&classes[..1], &[]);
-        }
+    let node = &cluster.nodes[0];
+    let bind = || Client::connect(node.ldap).unwrap().bind(ADA, "her-password").unwrap().code;
+    let mut set = |passwords: &[&str]| {
+        client.modify(ADA, &[(Replace, "userPassword", passwords)]).unwrap().ok();
+        last_change(node, ADA)
+    };
+    let [added, changed, removed] = [&["first"][..], &["second"], &[]].map(&mut set);
+    for (index, action, expected) in [
+        (&removed, "repeat", 49),
+        (&removed, "revert", 0),
+        (&added, "repeat", 0),
+        (&added, "revert", 49),
+        (&changed, "repeat", 0),
+        (&changed, "revert", 0),
+    ] {
+        set(&["her-password"]);
+        ldapmodify(node, &node.admin_ok(&["history", "--change", index, "--ldif", action]));
+        assert_eq!(bind(), expected, "{action} {index}");
     }
+}
+
+#[test]
+fn ldif_leaves_out_what_the_server_would_refuse_for_lack_of_a_secret() {
+    let (cluster, mut client) = start(1);
+    let node = &cluster.nodes[0];
+    let ldif =
+        |dn: &str, action: &str| node.admin_ok(&["history", "--change", &last_change(node, dn), "--ldif", action]);
+    client.add(ADMIN_DN, &[("objectClass", &["person"]), ("sn", &["admin"])]).unwrap().ok();
+    client.modify(ADMIN_DN, &[(Replace, "userPassword", &[ADMIN_PASSWORD]), (Replace, "sn", &["x"])]).unwrap().ok();
+    ldapmodify(node, &ldif(ADMIN_DN, "revert"));
+
+    let schema = "objectclass ( 1.3.6.1.4.1.32473.1 NAME 'token' SUP top STRUCTURAL MUST ( cn $ sambaNTPassword ) )";
+    node.admin_ok(&["schema", "add", &file(node, "token.schema", schema)]);
+    let token = format!("cn=token,{SUFFIX}");
+    client.add(&token, &[("objectClass", &["token"]), ("sambaNTPassword", &["key"])]).unwrap().ok();
+    let repeat = ldif(&token, "repeat");
+    assert!(repeat.contains("it needs sambaNTPassword") && !repeat.contains("changetype"), "{repeat}");
 }
 
 #[test]

@@ -107,7 +107,9 @@ fn administration_names_its_caller_and_passwords_stay_secret() {
     let change = history(node, &[ADA]).pop().unwrap();
     let secret = json!({ "name": "userPassword", "removed": [], "added": [], "secret": true, "too_large": false });
     assert!(change["attributes"].as_array().unwrap().contains(&secret), "{change}");
-    assert!(stderr(node, &["history", ADA, "--ldif", "revert"], 0).contains("userPassword is left out"));
+    for (action, fate) in [("repeat", "userPassword is left out"), ("revert", "userPassword is removed")] {
+        assert!(stderr(node, &["history", ADA, "--ldif", action], 0).contains(fate));
+    }
 }
 
 #[test]

@@ -2,10 +2,10 @@
 
 use std::io;
 
-use bindery_directory::generalized_time;
 use bindery_directory::history::{ChangeRecord, Difference, Mark, RecordKind};
 use bindery_directory::password_policy::LOCKED_FOREVER;
-use bindery_model::dn::{Ava, Dn, Rdn};
+use bindery_directory::{ReadView, Settings, generalized_time};
+use bindery_model::dn::{Ava, Dn, NormDn, Rdn};
 use bindery_model::ldif::Writer;
 use bindery_model::schema::Schema;
 use bindery_wire::oid::control::PERMISSIVE_MODIFY;
@@ -52,13 +52,14 @@ fn setting_advice(Difference { attribute, added, .. }: &Difference) -> String {
 /// A piece of LDIF, and warnings about what it leaves out.
 pub struct Ldif<'a> {
     schema: &'a Schema,
+    settings: &'a Settings,
     writer: Writer<Vec<u8>>,
     warnings: Vec<String>,
 }
 
 impl Ldif<'_> {
-    pub fn new(schema: &Schema) -> Ldif<'_> {
-        Ldif { schema, writer: Writer::new(Vec::new()), warnings: Vec::new() }
+    pub fn new(view: &ReadView) -> Ldif<'_> {
+        Ldif { schema: view.schema(), settings: view.settings(), writer: Writer::new(Vec::new()), warnings: Vec::new() }
     }
 
     pub fn finish(self) -> (Vec<u8>, Vec<String>) {
@@ -111,24 +112,30 @@ impl Ldif<'_> {
                 self.writer.end_record()?;
             }
             RecordKind::Add => {
+                // Any placeholder for a key would be one that everybody knows.
+                let mut keys = record.differences.iter().filter(|own| own.secret && own.attribute != PASSWORD);
+                if let Some(key) = keys.find(|own| self.is_required(&own.attribute, &record.differences)) {
+                    let why = format!("left out, because it needs {}, and secrets are not recorded", key.attribute);
+                    self.warn(mark, &record, &why);
+                    return Ok(());
+                }
                 let differences = self.take_writable(mark, &mut record);
                 self.begin(&title, &record.dn, "add")?;
                 for Difference { attribute, added, .. } in &differences {
                     added.iter().try_for_each(|value| self.writer.attribute(attribute, value))?;
                 }
-                if self.requires_password(&differences) {
+                if self.is_required(PASSWORD, &differences) {
                     self.writer.attribute(PASSWORD, NO_PASSWORD)?;
                 }
                 self.writer.end_record()?;
             }
             RecordKind::Modify => {
                 self.keep_restrictions(action, mark, &mut record);
-                let is_first = record.differences.iter().any(|own| own.attribute == PASSWORD && own.was_absent);
-                let mut differences = self.take_writable(mark, &mut record);
-                if is_first && self.requires_password(&differences) {
-                    let (attribute, added) = (PASSWORD.to_owned(), vec![NO_PASSWORD.to_vec()]);
-                    differences.push(Difference { attribute, added, ..Difference::default() });
+                // The administrator cannot be without a password.
+                if NormDn::parse(&record.dn, self.schema).is_some_and(|name| self.settings.is_admin(&name)) {
+                    record.differences.iter_mut().for_each(|own| own.is_absent &= own.attribute != PASSWORD);
                 }
+                let differences = self.take_writable(mark, &mut record);
                 self.modify(&title, &record.dn, &differences, action)?;
             }
             RecordKind::Rename => {
@@ -153,7 +160,7 @@ impl Ldif<'_> {
             _ => false,
         };
         for Difference { attribute, .. } in record.differences.extract_if(.., lifts).collect::<Vec<_>>() {
-            self.warn(mark, record, &format!("{attribute} is left out, because the password is"));
+            self.warn(mark, record, &format!("{attribute} is left out, because it changed with the password"));
         }
     }
 
@@ -167,6 +174,10 @@ impl Ldif<'_> {
                 _ if *secret && !is_absent => "secrets are not recorded",
                 _ if *too_large => "its values were too large to record",
                 None => "the schema no longer has it",
+                Some(_) if *secret => {
+                    self.warn(mark, record, &format!("{attribute} is removed, whatever its present value"));
+                    return true;
+                }
                 Some(_) => return true,
             };
             self.warn(mark, record, &format!("{attribute} is left out, because {why}"));
@@ -175,13 +186,13 @@ impl Ldif<'_> {
         differences
     }
 
-    /// Returns whether the added classes require a password, which is never recorded.
-    fn requires_password(&self, attributes: &[Difference]) -> bool {
+    /// Returns whether the classes among a new entry's `attributes` require `name`.
+    fn is_required(&self, name: &str, attributes: &[Difference]) -> bool {
         let id = |name: &str| self.schema.attribute(name).map(|known| known.id);
         let classes = attributes.iter().filter(|own| id(&own.attribute) == self.schema.object_class_attribute());
         let classes = self.schema.expand_object_classes(classes.flat_map(|own| &own.added).map(Vec::as_slice));
         let mut classes = classes.into_iter().filter_map(|class| self.schema.object_class_by_id(class));
-        id(PASSWORD).is_some_and(|password| classes.any(|class| class.must.contains(&password)))
+        id(name).is_some_and(|wanted| classes.any(|class| class.must.contains(&wanted)))
     }
 
     fn begin(&mut self, title: &str, dn: &str, change_type: &str) -> io::Result<()> {

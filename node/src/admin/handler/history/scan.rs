@@ -138,7 +138,7 @@ impl Scan {
     pub fn slice(&mut self, view: &ReadView) -> Result<(HistoryReply, Progress), Status> {
         let (floor, began) = (extent(view)?.floor, Instant::now());
         self.selector.use_schema(view);
-        let mut out = Output { reply: HistoryReply::default(), ldif: Ldif::new(view.schema()), bytes: 0 };
+        let mut out = Output { reply: HistoryReply::default(), ldif: Ldif::new(view), bytes: 0 };
         let progress = loop {
             let progress = match self.pass {
                 Pass::Entries | Pass::Names => self.look_ahead(view).map(|()| Progress::More),
