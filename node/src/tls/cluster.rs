@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use bindery_ctl::tls::{
-    Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, provider, revocation_lists,
+    Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, certificates, provider, revocation_lists,
 };
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -30,6 +30,7 @@ struct State {
     own: Identity,
     validity: Validity,
     serial: String,
+    authority_serials: Vec<String>,
 }
 
 pub struct ClusterTls(Reloading<State>);
@@ -59,6 +60,11 @@ impl ClusterTls {
     /// Returns the serial number of the certificate in use.
     pub fn serial(&self) -> String {
         self.0.current().serial.clone()
+    }
+
+    /// Returns whether `serial` belongs to a certificate of `cluster.tls.ca`.
+    pub fn is_of_authority(&self, serial: &str) -> bool {
+        self.0.current().authority_serials.iter().any(|own| own == serial)
     }
 
     /// Performs the server's side of the handshake. A client certificate, if present, must belong
@@ -126,6 +132,7 @@ fn make(files: &ClusterTlsFiles, name: &str, old: Option<&State>) -> Result<Stat
         .check(&pair.chain, true)
         .map_err(|why| of_certificate(format!("{why} (cluster.tls.ca is {})", files.ca.display())))?;
     let serial = serial_of(&pair.chain[0]).unwrap_or_default();
+    let authority_serials = certificates(&files.ca)?.iter().filter_map(serial_of).collect();
     let unusable =
         |error: &dyn std::fmt::Display| of_certificate(format!("{error} (with the key {})", files.key.display()));
 
@@ -145,5 +152,5 @@ fn make(files: &ClusterTlsFiles, name: &str, old: Option<&State>) -> Result<Stat
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
     let client = ClientTls::new(&authorities, Some(pair)).map_err(|error| unusable(&error))?;
-    Ok(State { server: Arc::new(server), client, own, validity, serial })
+    Ok(State { server: Arc::new(server), client, own, validity, serial, authority_serials })
 }

@@ -24,6 +24,7 @@ mod watch;
 
 pub use certificates::{Certificates, InUse};
 pub use channel::Channel;
+pub use cluster::ClusterTls;
 pub use ldap::LdapTls;
 pub use network::{NodeNetwork, Protection};
 pub use reload::Reloading;

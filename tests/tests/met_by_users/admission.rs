@@ -192,6 +192,10 @@ fn u131_a_revoked_certificate_is_refused_at_once_on_all_nodes() {
     first.admin_ok(&["leader", "transfer", "--to", "node1"]);
     let leaked = serial(&cluster, "node3");
     fails(&first.admin(&["certs", "revoke", &leaked]), "put --serial before it");
+    succeeds(&first.admin(&["certs", "revoke", "--serial", &leaked[..6]]), "only the whole number");
+    let shown = text(&bindery(&["certs", "show"]).arg(cluster.certificates().join("ca.crt")).output().unwrap());
+    let authority = shown.split_whitespace().last().unwrap();
+    succeeds(&first.admin(&["certs", "revoke", "--serial", authority]), "the CA's own number");
     succeeds(&first.admin(&["certs", "revoke", "--serial", &leaked]), "node3 uses this certificate, and is cut off");
     eventually(&cluster.nodes[2], |node| answers(node, "/ready?write", 503, "no leader"));
     fails(&first.admin(&["certs", "revoke", "--serial", &serial(&cluster, "node2")]), "would lose its quorum");

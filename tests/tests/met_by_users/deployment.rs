@@ -272,6 +272,8 @@ fn u141_a_reader_takes_backups_and_changes_nothing() {
     let node = &cluster.nodes[0];
     succeeds(&run_in(cluster.path(), "certs init certs node1 --admin job"), "job: new");
     succeeds(&run_in(cluster.path(), "certs init certs node1 --no-admin --reader job"), "certs revoke --serial");
+    let shown = text(&run_in(cluster.path(), "certs show certs/job/tls.crt"));
+    succeeds(&run_in(cluster.path(), "certs renew certs job"), shown.split_whitespace().last().unwrap());
     let run = |owner: &str, command: &str| {
         let arguments = format!("{command} --endpoint {} --ca ca.crt --cert tls.crt --key tls.key", node.grpc);
         run_in(&cluster.certificates().join(owner), &arguments)

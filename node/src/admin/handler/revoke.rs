@@ -8,6 +8,7 @@ use tonic::Status;
 use super::status;
 use crate::admin::convert;
 use crate::admin::shared::Shared;
+use crate::tls::ClusterTls;
 use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL, normal_serial};
 
 /// The maximum number of revocations. They count towards the limit on settings, and must not use
@@ -49,7 +50,7 @@ pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeRep
         let why = format!("the list holds at most {REVOKED_MAX} entries: take expired certificates off it with --undo");
         return Err(Status::failed_precondition(why));
     }
-    let warnings = if undo {
+    let mut warnings = if undo {
         let unlisted = flags.iter().filter(|flag| view.settings().value(flag).is_none());
         let unlisted =
             unlisted.filter_map(|flag| flag.strip_prefix(REVOKED_NAME).or(flag.strip_prefix(REVOKED_SERIAL)));
@@ -60,11 +61,23 @@ pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeRep
         Vec::new()
     };
     drop(view);
+    let serials = flags.iter().filter(|_| !undo).filter_map(|flag| flag.strip_prefix(REVOKED_SERIAL));
+    warnings.extend(serials.filter_map(|serial| doubt(serial, shared.parts.certificates.cluster.as_deref())));
     let count = flags.len();
     for (made, flag) in flags.into_iter().enumerate() {
         shared.set_flag(flag, !undo).await.map_err(|status| convert::of_step(status, made, count))?;
     }
     Ok(RevokeReply { warnings, ..list(&shared.parts.directory.view()) })
+}
+
+/// Returns a warning if `serial` probably revokes nothing. Another CA may count from 1, and may
+/// give its own number to a client too, so neither case is an error.
+fn doubt(serial: &str, tls: Option<&ClusterTls>) -> Option<String> {
+    if tls.is_some_and(|tls| tls.is_of_authority(serial)) {
+        return Some(format!("{serial} is the CA's own number, which revokes nobody; use that of the owner's tls.crt"));
+    }
+    (serial.len() < SERIAL_DIGITS_MIN)
+        .then(|| format!("{serial} is short for a serial number; only the whole number revokes a certificate"))
 }
 
 /// Returns a warning for each member that `flags` would cut off. Fails if the voters that keep

@@ -252,14 +252,20 @@ fn provide(
     if let Some(present) = &present
         && let Ok(former) = &present.identity
         && former.role != identity.role
-        && let Some(serial) = serial_of(&present.der)
     {
+        advise_revoking(&dir, present, "");
+    }
+    Ok(())
+}
+
+/// Prints the serial number of a replaced certificate, which may be nowhere else.
+fn advise_revoking(dir: &Path, replaced: &show::Present, when: &str) {
+    if let (Ok(former), Some(serial)) = (&replaced.identity, serial_of(&replaced.der)) {
         output::say(&format!(
-            "{}: copies of {former} stay valid; run \"bindery certs revoke --serial {serial}\"",
+            "{}: copies of {former} stay valid; {when}run \"bindery certs revoke --serial {serial}\"",
             dir.display()
         ));
     }
-    Ok(())
 }
 
 /// Updates the copies of the CA certificate in `top` and in its certificates' directories. Every
@@ -299,6 +305,9 @@ fn renew(args: &RenewArgs) -> Result<(), String> {
         if args.all || is_named(&dir) || present.days_left() < RENEW_BELOW_DAYS || !is_usable {
             authority.issue(&dir, &names, args.signing.days, &owner)?;
             output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
+            if is_named(&dir) {
+                advise_revoking(&dir, &present, "if its key has leaked, install the new files and ");
+            }
         } else {
             output::say(&format!("{}: kept, good for {} days", dir.display(), present.days_left()));
             owner.take_over(&dir)?;
