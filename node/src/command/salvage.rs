@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bindery_ctl::dump::{Sink, ldif_path};
 use bindery_ctl::output::{self, counted, grouped};
 use bindery_ctl::{EXIT_DONE, EXIT_REFUSED};
-use bindery_directory::{Directory, Salvaged};
+use bindery_directory::{Directory, KNOWN_SETTINGS, Salvaged, Settings};
 use bindery_model::ldif::Writer;
 use bindery_raft::{Loss, StartError};
 use bindery_store::OsFiles;
@@ -24,6 +24,7 @@ use crate::error::AnyError;
 use crate::host::lock::{self, LockError};
 use crate::replica::data_dir;
 use crate::replica::options::directory_options;
+use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL};
 
 /// Export the intact entries of a stopped node's damaged store as LDIF
 ///
@@ -97,6 +98,9 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
     output::warn(&admin::export_warnings(&directory.view(), None));
     let (mut writer, mut counts) = (Writer::new(BufWriter::new(&mut sink)), Counts::default());
     let backup = backup.as_ref().map(|(_, directory)| directory.view());
+    if let Some(backup) = &backup {
+        output::warn(&later_settings(directory.view().settings(), backup.settings()));
+    }
     directory.salvage(backup.as_ref(), |found| export(&found, &mut writer, &mut counts))?;
     writer.get_mut().flush()?;
     drop(writer);
@@ -114,6 +118,21 @@ fn salvage(config: &Config, args: &SalvageArgs) -> Result<bool, AnyError> {
         grouped(lost)
     ));
     Ok(gap.is_none() && old + incomplete + lost == 0 && directory.view().unfinished_repairs() == 0)
+}
+
+/// Names what a restore of the backup would undo, and the export cannot bring back.
+fn later_settings(ours: &Settings, backup: &Settings) -> Vec<String> {
+    let is_changed = |name: &&str| ours.value(name) != backup.value(name);
+    let known = KNOWN_SETTINGS.iter().map(|known| known.name).filter(is_changed);
+    let mut changes: Vec<String> = known.map(|name| format!("the setting {name} has changed")).collect();
+    for name in ours.values().map(|(name, _)| name).filter(is_changed) {
+        changes.extend(name.strip_prefix(REVOKED_NAME).map(|owner| format!("{owner} was revoked")));
+        changes.extend(name.strip_prefix(REVOKED_SERIAL).map(|serial| format!("serial number {serial} was revoked")));
+    }
+    if (ours.admin_text(), ours.admin_password()) != (backup.admin_text(), backup.admin_password()) {
+        changes.push("the administrator's DN or password has changed".to_owned());
+    }
+    changes.iter().map(|change| format!("{change} since the backup; repeat that after the restore")).collect()
 }
 
 /// Refuses an export that would do harm if it were mirrored into the restored backup.

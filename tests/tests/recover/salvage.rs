@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use bindery_tests::client::Client;
 use bindery_tests::count::scaled;
-use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX};
+use bindery_tests::process::{ADMIN_DN, ClusterOptions, Node, ProcessCluster, SUFFIX};
 use bindery_tests::support::{copy, dn, eventually, fails, file, has, loaded, patience, people, succeeds, text};
 use bindery_wire::request::ChangeOperation::Replace;
 
@@ -156,6 +156,24 @@ fn a_node_that_cannot_start_loses_only_what_its_backup_and_its_intact_pages_both
     node.admin_ok(&["load", "--mirror", node.directory.join("salvaged.ldif").to_str().unwrap()]);
     let restored = records(&node.admin_ok(&["dump"]));
     assert!(restored == expected, "{:?}", restored.symmetric_difference(&expected).collect::<Vec<_>>());
+}
+
+#[test]
+fn what_only_the_backup_could_restore_is_named_if_it_has_changed() {
+    let mut cluster = loaded(small(), &people(1));
+    let node = &mut cluster.nodes[0];
+    let backup = node.directory.join("backup").display().to_string();
+    node.admin_ok(&["certs", "revoke", "earlier"]);
+    node.admin_ok(&["backup", &backup]);
+    node.admin_ok(&["certs", "revoke", "later"]);
+    node.admin_ok(&["config", "set", "access.preset", "anonymous-read"]);
+    Client::admin(node.ldap).unwrap().modify(ADMIN_DN, &[(Replace, "userPassword", &["another"])]).unwrap().ok();
+    node.stop();
+    let (output, _) = salvage(node, &["--backup", &backup]);
+    for change in ["later was revoked", "access.preset has changed", "password has changed"] {
+        succeeds(&output, change);
+    }
+    assert_eq!(text(&output).matches("since the backup").count(), 3);
 }
 
 #[test]
