@@ -4,8 +4,10 @@ use std::sync::{Arc, OnceLock};
 
 use tonic::{Code, Request};
 
-/// Long enough for a DN or a short list of settings.
-const SUBJECT_CHARS_MAX: usize = 400;
+/// Long enough for a DN. One long item of a list must not push the others out of the line.
+const ITEM_CHARS_MAX: usize = 400;
+/// Long enough for a list of all settings. Log collectors split lines of over 16 KiB.
+const SUBJECT_CHARS_MAX: usize = 8_000;
 
 /// An audit record. It is logged on drop, so a call is recorded even if the caller disconnects.
 pub struct Record {
@@ -25,7 +27,7 @@ pub struct Subject(Arc<OnceLock<String>>);
 /// Records the subject of a request and returns its message. `describe` must omit passwords.
 pub fn about<T>(request: Request<T>, describe: impl FnOnce(&T) -> String) -> T {
     if let Some(Subject(subject)) = request.extensions().get() {
-        subject.get_or_init(|| describe(request.get_ref()).chars().take(SUBJECT_CHARS_MAX).collect());
+        subject.get_or_init(|| shortened(describe(request.get_ref()), SUBJECT_CHARS_MAX));
     }
     request.into_inner()
 }
@@ -41,7 +43,14 @@ pub fn client<T>(request: &Request<T>) -> String {
 
 /// Describes each item and joins the results with commas.
 pub fn list<T>(items: &[T], describe: impl Fn(&T) -> String) -> String {
-    items.iter().map(describe).collect::<Vec<_>>().join(", ")
+    items.iter().map(|item| shortened(describe(item), ITEM_CHARS_MAX)).collect::<Vec<_>>().join(", ")
+}
+
+fn shortened(mut text: String, chars_max: usize) -> String {
+    if let Some((end, _)) = text.char_indices().nth(chars_max) {
+        text.replace_range(end.., "...");
+    }
+    text
 }
 
 impl Drop for Record {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use bindery_directory::access::{Clause, Grant, Pattern, Rights, Rule, Style, Then, Who};
 use bindery_directory::{DirectoryError, ReadView, Settings};
 use bindery_model::dn::NormDn;
+use bindery_model::filter::Filter;
 
 /// More would make the text too long for a terminal or an alert.
 const NAMES_SHOWN: usize = 5;
@@ -16,7 +17,7 @@ pub const REMEDY: &str = "rules do not follow renames: correct the output of \"b
 /// The DNs without an entry, as the rules spell them.
 #[derive(Default)]
 pub struct MissingNames {
-    /// Targets and groups to which a rule denies something.
+    /// Targets, groups and subtrees of clients to which a rule denies something.
     restricted: BTreeSet<String>,
     /// These can be intended. A rule may let someone create its target, and a client with a
     /// certificate needs no entry.
@@ -28,9 +29,9 @@ impl MissingNames {
         let mut missing = MissingNames::default();
         for rule in settings.access_rules() {
             for (dn, is_restricted) in names(&rule) {
-                if is_missing(view, settings, dn)? {
+                if is_missing(view, settings, &dn)? {
                     let names = if is_restricted { &mut missing.restricted } else { &mut missing.others };
-                    names.insert(dn.text.clone());
+                    names.insert(dn.text);
                 }
             }
         }
@@ -52,17 +53,46 @@ impl MissingNames {
     }
 }
 
-/// Returns the DNs in a rule, each with whether it is a target or group that the rule restricts.
-fn names(rule: &Rule) -> impl Iterator<Item = (&Pattern, bool)> {
-    let target = rule.to.dn.iter().map(|dn| (dn, restricts(rule)));
-    target.chain(rule.by.iter().flat_map(|clause| clause.who.iter().filter_map(|who| named(who, denies(clause)))))
+/// Returns the DNs in a rule, each with whether it is a target or a set of clients that the rule
+/// restricts.
+fn names(rule: &Rule) -> Vec<(Pattern, bool)> {
+    let filter = rule.to.filter.as_deref().and_then(|text| Filter::parse(text).ok());
+    let targets = rule.to.dn.iter().cloned().chain(filter.iter().flat_map(groups_in));
+    let mut names: Vec<_> = targets.map(|dn| (dn, restricts(rule))).collect();
+    for (at, clause) in rule.by.iter().enumerate() {
+        let limits = denies(clause) || grants_less(clause, &rule.by[at + 1..]);
+        names.extend(clause.who.iter().filter_map(|who| named(who, limits)));
+    }
+    names
+}
+
+/// Returns the groups whose members `filter` tests for.
+fn groups_in(filter: &Filter) -> Vec<Pattern> {
+    match filter {
+        Filter::And(members) | Filter::Or(members) => members.iter().flat_map(groups_in).collect(),
+        Filter::Not(negated) => groups_in(negated),
+        Filter::Equality { description, value } if description.eq_ignore_ascii_case(b"memberOf") => {
+            vec![Pattern { style: Style::Base, text: String::from_utf8_lossy(value).into_owned(), expand: false }]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns whether the clients of `clause` would get more from the `later` ones.
+fn grants_less(clause: &Clause, later: &[Clause]) -> bool {
+    let others = later.iter().find(|own| covers_users(own)).map(|own| own.grant);
+    matches!((clause.grant, others), (Grant::Set(own), Some(Grant::Set(more))) if !own.has(more))
+        && clause.then == Then::Stop
+}
+
+fn covers_users(clause: &Clause) -> bool {
+    matches!(clause.who[..], [] | [Who::Users])
 }
 
 /// Returns whether `rule` hides its target from some accounts.
 pub fn restricts(rule: &Rule) -> bool {
     // Whoever matches no clause gets nothing.
-    let covers_users = rule.by.iter().any(|clause| matches!(clause.who[..], [] | [Who::Users]));
-    !covers_users || rule.by.iter().any(denies)
+    !rule.by.iter().any(covers_users) || rule.by.iter().any(denies)
 }
 
 fn denies(clause: &Clause) -> bool {
@@ -73,11 +103,11 @@ fn denies(clause: &Clause) -> bool {
     }
 }
 
-fn named(who: &Who, denies: bool) -> Option<(&Pattern, bool)> {
+fn named(who: &Who, limits: bool) -> Option<(Pattern, bool)> {
     match who {
-        Who::Dn(dn) => Some((dn, false)),
-        Who::Group { dn, .. } => Some((dn, denies)),
-        Who::Real(inner) => named(inner, denies),
+        Who::Dn(dn) => Some((dn.clone(), limits && dn.style != Style::Base)),
+        Who::Group { dn, .. } => Some((dn.clone(), limits)),
+        Who::Real(inner) => named(inner, limits),
         _ => None,
     }
 }
@@ -109,9 +139,19 @@ mod tests {
             ("* by group=o=a auth by * read", true),
             ("* by group=o=a write by * none", false),
             ("* by dn=o=a none", false),
+            ("* by dn.subtree=o=a none by users read", true),
+            ("* by dn.subtree=o=a write by users read", false),
+            ("* by group=o=a read by users write", true),
+            ("* by group=o=a read by self write by users read", false),
+            ("filter=(&(cn=*)(memberOf=o=a)) by self write", true),
+            ("filter=(memberOf=o=a) by users read", false),
         ] {
             let rules = bindery_directory::access::parse(&format!("access to {rule}")).unwrap();
-            assert_eq!(names(&rules[0]).map(|(_, restricted)| restricted).collect::<Vec<_>>(), [expected], "{rule}");
+            assert_eq!(
+                names(&rules[0]).into_iter().map(|(_, restricted)| restricted).collect::<Vec<_>>(),
+                [expected],
+                "{rule}"
+            );
         }
     }
 }

@@ -7,6 +7,7 @@ use bindery_tests::process::{ADMIN_DN, Node, ProcessCluster, SUFFIX};
 use bindery_wire::oid::control::{PROXIED_AUTHORIZATION, PROXIED_AUTHORIZATION_V1};
 use bindery_wire::request::ChangeOperation::Replace;
 
+use crate::answers::tool;
 use crate::support::*;
 
 const GROUP: &str = "dn: cn=staff,dc=example,dc=com\nobjectClass: groupOfNames\nmember: uid=u1,dc=example,dc=com\n\n";
@@ -257,6 +258,44 @@ fn rules_that_have_stopped_applying_are_reported() {
     Client::admin(node.ldap).unwrap().modify_dn(&format!("cn=staff,{SUFFIX}"), "cn=crew", true, None).unwrap().ok();
     assert_eq!(level().unwrap(), "\"warning\"");
     has(&health(), "do not exist: cn=staff");
+}
+
+#[test]
+fn policies_and_unique_rules_that_have_stopped_applying_are_reported() {
+    let cluster = loaded(single(), &people(2));
+    let (node, unit) = (&cluster.nodes[0], format!("ou=policies,{SUFFIX}"));
+    let (mut admin, policy) = (Client::admin(node.ldap).unwrap(), format!("cn=strict,{unit}"));
+    admin.add(&unit, &[("objectClass", &["organizationalUnit"])]).unwrap().ok();
+    let strict: &[(&str, &[&str])] =
+        &[("objectClass", &["device", "pwdPolicy"]), ("pwdAttribute", &["userPassword"]), ("pwdMaxAge", &["60"])];
+    admin.add(&policy, strict).unwrap().ok();
+    admin.modify(&dn("u0"), &[(Replace, "pwdPolicySubentry", &[&policy])]).unwrap().ok();
+    node.admin_ok(&["index", "add", "uid", "eq"]);
+    node.admin_ok(&["config", "set", "unique", &format!("ldap:///{unit}?uid?sub")]);
+    let health = || text(&node.admin(&["healthcheck"]));
+    let (ageless, orphans, base) =
+        ("does not apply to 1 password", "no policy applies to 1 account", "covers no entry");
+    assert_eq!([ageless, orphans, base].map(|part| health().contains(part)), [true, false, false]);
+
+    let age = format!("dn: {}\nchangetype: modify\nadd: pwdChangedTime\npwdChangedTime: 20200101000000Z\n", dn("u0"));
+    succeeds(&tool(node, "ldapmodify", &["-e", "relax", "-f", &file(node, "age.ldif", age)]), "");
+    assert!(!health().contains(ageless));
+    Client::connect(node.ldap).unwrap().bind(&dn("u0"), "secret").unwrap().is(49);
+
+    admin.modify_dn(&unit, "ou=rules", true, None).unwrap().ok();
+    assert_eq!([ageless, orphans, base].map(|part| health().contains(part)), [false, true, true]);
+}
+
+#[test]
+fn a_new_dn_of_the_administrator_is_audited_and_the_former_account_is_reported() {
+    let cluster = loaded(single(), &people(1));
+    let node = &cluster.nodes[0];
+    let entry: &[(&str, &[&str])] = &[("objectClass", &["person"]), ("sn", &["x"]), ("userPassword", &["its-own"])];
+    Client::admin(node.ldap).unwrap().add(ADMIN_DN, entry).unwrap().ok();
+    let options = Vec::from_iter((0..60).map(|number| format!("option{number}"))).join(" ");
+    let settings = format!("set attributes.options {options}\nadmin cn=root,{SUFFIX}\n");
+    succeeds(&node.admin(&["config", "apply", &file(node, "settings", settings)]), "now an ordinary account");
+    eventually(node, |node| node.output().contains("..., admin cn=root,"));
 }
 
 #[test]

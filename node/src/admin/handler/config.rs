@@ -7,6 +7,7 @@ use bindery_directory::{
     ACCESS_RULES, AUTHZ_REGEXP, DirectoryError, Identity, KNOWN_SETTINGS, PROTOCOL_LEVEL, ReadView, Settings, UNIQUE,
     unique_bases,
 };
+use bindery_model::dn::NormDn;
 use bindery_proto::admin::config_change::Change;
 use bindery_proto::admin::{ChangeConfigRequest, ConfigChange, GetConfigReply, Setting};
 use tonic::Status;
@@ -82,14 +83,31 @@ pub fn prepare(view: &ReadView, request: ChangeConfigRequest) -> Result<(Vec<Com
     }
     let failed = |error: DirectoryError| convert::of_refusal(error.into());
     if !is_same(UNIQUE) {
-        for (url, base) in unique_bases(&next, view.schema()) {
-            if rule_names::lacks_entry(view, &next, &base).map_err(failed)? {
-                warnings.push(format!("{UNIQUE}: the base of {url} does not exist, so it covers no entry"));
-            }
-        }
+        warnings.extend(missing_unique_bases(view, &next).map_err(failed)?);
     }
+    warnings.extend(former_admin(view, &next).map_err(failed)?);
     warnings.extend(review_policies(view, &next).map_err(failed)?);
     Ok((commands, warnings))
+}
+
+/// Explains each rule of `unique` whose subtree does not exist, for example after a rename.
+pub fn missing_unique_bases(view: &ReadView, settings: &Settings) -> Result<Vec<String>, DirectoryError> {
+    let mut warnings = Vec::new();
+    for (url, base) in unique_bases(settings, view.schema()) {
+        if rule_names::lacks_entry(view, settings, &base)? {
+            warnings.push(format!("{UNIQUE}: the base of {url} does not exist, so it covers no entry"));
+        }
+    }
+    Ok(warnings)
+}
+
+/// Warns if the administrator gets another DN, and leaves an entry with a password behind.
+fn former_admin(view: &ReadView, next: &Settings) -> Result<Option<String>, DirectoryError> {
+    let dn = view.settings().admin_text();
+    let Some(name) = NormDn::parse(dn, view.schema()).filter(|name| !next.is_admin(name)) else { return Ok(None) };
+    let Some(id) = view.id_of(&name)? else { return Ok(None) };
+    let warning = format!("{dn} is now an ordinary account that keeps its password; delete the entry or the password");
+    Ok((!view.stored_values(id, "userPassword")?.is_empty()).then_some(warning))
 }
 
 /// Warns if the settings `next` turn the password policy off, or lock accounts.

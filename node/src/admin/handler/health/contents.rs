@@ -7,7 +7,8 @@ use bindery_proto::admin::{HealthFinding, HealthLevel};
 use super::finding::{finding, ok};
 use super::groups::{self, Memberships};
 use super::passwords::{of_password_policy, of_passwords};
-use crate::admin::handler::access_review;
+use super::policy_use::PolicyUse;
+use crate::admin::handler::{access_review, config};
 use crate::admin::rule_names::{self, MissingNames};
 use crate::admin::undefined;
 
@@ -21,10 +22,11 @@ pub fn of_contents(view: &ReadView, passes_through: bool) -> Vec<HealthFinding> 
         let what = format!("the directory cannot be read: {error}");
         finding("store", "", HealthLevel::Critical, what, "run \"bindery verify\"")
     };
-    let checks =
-        [of_passwords(view, passes_through), of_password_policy(view), of_access(view), groups::of_definitions(view)];
-    let checks =
-        checks.into_iter().chain([of_uuids(view), of_rule_names(view)].into_iter().filter_map(Result::transpose));
+    let mut policies = PolicyUse::new(view);
+    let passwords = of_passwords(view, passes_through, &mut policies);
+    let checks = [passwords, of_password_policy(view), of_access(view), groups::of_definitions(view)];
+    let rare = [policies.finding(view), of_uuids(view), of_rule_names(view), of_unique(view)];
+    let checks = checks.into_iter().chain(rare.into_iter().filter_map(Result::transpose));
     let checks = checks.chain([of_rule_filters(view), of_class_index(view)].into_iter().flatten().map(Ok));
     checks.map(|found| found.unwrap_or_else(unreadable)).chain(Memberships::of(view).warnings()).collect()
 }
@@ -44,6 +46,12 @@ fn of_uuids(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {
     let what = format!("entries share an entryUUID, so sync replicas keep only one of them: {}", pairs.join("; "));
     let remedy = "replace the entryUUID of one of each pair with \"ldapmodify -e relax\", and check again";
     Ok((!pairs.is_empty()).then(|| finding("UUIDs", "", HealthLevel::Warning, what, remedy)))
+}
+
+fn of_unique(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {
+    let missing = config::missing_unique_bases(view, view.settings())?;
+    let remedy = "settings do not follow renames: correct it with \"bindery config set unique\"";
+    Ok((!missing.is_empty()).then(|| finding("unique", "", HealthLevel::Warning, missing.join("; "), remedy)))
 }
 
 fn of_rule_names(view: &ReadView) -> Result<Option<HealthFinding>, DirectoryError> {

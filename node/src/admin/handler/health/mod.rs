@@ -5,6 +5,7 @@ mod contents;
 mod finding;
 mod groups;
 mod passwords;
+mod policy_use;
 mod status;
 
 pub use contents::of_contents;

@@ -8,6 +8,7 @@ use bindery_model::password;
 use bindery_proto::admin::{HealthFinding, HealthLevel};
 
 use super::finding::{finding, ok};
+use super::policy_use::PolicyUse;
 use crate::admin::handler::config::missing_policy;
 
 /// The password scan stops after this time and reports on the entries that it has read.
@@ -45,8 +46,12 @@ const FOREIGN_SCHEMES: [&str; 12] =
     ["SASL", "KERBEROS", "K5KEY", "RADIUS", "UNIX", "CRYPT", "MD4", "NT", "NTHASH", "LANMAN", "APR1", "TOTP1"];
 
 /// Scans the stored passwords for weak hashes, which are easy to crack if leaked, and for values
-/// that no password can match.
-pub(super) fn of_passwords(view: &ReadView, passes_through: bool) -> Result<HealthFinding, DirectoryError> {
+/// that no password can match. Counts the accounts in `policies` on the way.
+pub(super) fn of_passwords(
+    view: &ReadView,
+    passes_through: bool,
+    policies: &mut PolicyUse,
+) -> Result<HealthFinding, DirectoryError> {
     const CHECK: &str = "passwords";
     let Some(attribute) = view.schema().attribute("userPassword").map(|attribute| attribute.id) else {
         return Ok(ok(CHECK, "", "no passwords are stored".to_owned()));
@@ -54,9 +59,10 @@ pub(super) fn of_passwords(view: &ReadView, passes_through: bool) -> Result<Heal
     let (deadline, in_force) = (Instant::now() + SCAN_TIMEOUT, view.settings().in_force());
     let (mut weak, mut unusable) = (BTreeMap::new(), BTreeMap::new());
     let (mut entries, mut fast, mut complete) = (0_u64, 0_u64, true);
-    view.each_with_attribute(attribute, &mut |values| {
+    view.each_with_attribute(attribute, &mut |entry| {
         entries += 1;
-        for value in values {
+        policies.count(entry);
+        for value in entry.values_of(attribute) {
             let scheme = || password::scheme_of(value).unwrap_or("clear text").to_ascii_uppercase();
             if password::is_outdated(value) {
                 // An administrator who has chosen a fast scheme needs no warning about it.
