@@ -26,7 +26,7 @@ pub(crate) enum WithoutQuorum {
     Fail,
 }
 
-/// Returns whether a write should fail, and remembers that. It must if its own wait `is_confirmed`.
+/// Returns whether a write should fail, and remembers that. It must if its outage `is_confirmed`.
 ///
 /// It `may_fail_early` if no sign has come since a recent failure. A client that writes serially,
 /// such as a Kerberos KDC at each login, would fall ever further behind if each write waited anew.
