@@ -4,10 +4,12 @@ use std::sync::{Arc, OnceLock};
 
 use tonic::{Code, Request};
 
+use crate::host::log_text::cut;
+
 /// Long enough for a DN. One long item of a list must not push the others out of the line.
-const ITEM_CHARS_MAX: usize = 400;
+const ITEM_BYTES_MAX: usize = 400;
 /// Long enough for a list of all settings. Log collectors split lines of over 16 KiB.
-const SUBJECT_CHARS_MAX: usize = 8_000;
+const SUBJECT_BYTES_MAX: usize = 8_000;
 
 /// An audit record. It is logged on drop, so a call is recorded even if the caller disconnects.
 pub struct Record {
@@ -27,7 +29,7 @@ pub struct Subject(Arc<OnceLock<String>>);
 /// Records the subject of a request and returns its message. `describe` must omit passwords.
 pub fn about<T>(request: Request<T>, describe: impl FnOnce(&T) -> String) -> T {
     if let Some(Subject(subject)) = request.extensions().get() {
-        subject.get_or_init(|| shortened(describe(request.get_ref()), SUBJECT_CHARS_MAX));
+        subject.get_or_init(|| cut(describe(request.get_ref()), SUBJECT_BYTES_MAX));
     }
     request.into_inner()
 }
@@ -43,14 +45,7 @@ pub fn client<T>(request: &Request<T>) -> String {
 
 /// Describes each item and joins the results with commas.
 pub fn list<T>(items: &[T], describe: impl Fn(&T) -> String) -> String {
-    items.iter().map(|item| shortened(describe(item), ITEM_CHARS_MAX)).collect::<Vec<_>>().join(", ")
-}
-
-fn shortened(mut text: String, chars_max: usize) -> String {
-    if let Some((end, _)) = text.char_indices().nth(chars_max) {
-        text.replace_range(end.., "...");
-    }
-    text
+    items.iter().map(|item| cut(describe(item), ITEM_BYTES_MAX)).collect::<Vec<_>>().join(", ")
 }
 
 impl Drop for Record {

@@ -7,26 +7,18 @@ use bindery_model::schema::Schema;
 
 /// Explains the first such item in the filter of a search.
 pub fn in_search(filter: &Filter, schema: &Schema) -> Option<String> {
-    find_item(filter, &|item| explain(item, &item.resolve_request(schema), schema))
+    filter.items().find_map(|item| explain(item, &item.resolve_request(schema), schema))
 }
 
 /// Explains the first such item in the filter of an access rule.
 pub fn in_rule(rule: &Rule, schema: &Schema) -> Option<String> {
     let filter = Filter::parse(rule.to.filter.as_deref()?).ok()?;
-    find_item(&filter, &|item| explain(item, &item.resolve(schema), schema))
+    filter.items().find_map(|item| explain(item, &item.resolve(schema), schema))
 }
 
 /// Explains the first unknown attribute in a filter whose values are only placeholders.
 pub fn in_template(filter: &Filter, schema: &Schema) -> Option<String> {
-    find_item(filter, &|item| unknown_attribute(item, schema))
-}
-
-fn find_item(filter: &Filter, test: &dyn Fn(&Filter) -> Option<String>) -> Option<String> {
-    match filter {
-        Filter::And(members) | Filter::Or(members) => members.iter().find_map(|member| find_item(member, test)),
-        Filter::Not(negated) => find_item(negated, test),
-        item => test(item),
-    }
+    filter.items().find_map(|item| unknown_attribute(item, schema))
 }
 
 fn explain(item: &Filter, resolved: &ResolvedFilter, schema: &Schema) -> Option<String> {

@@ -8,7 +8,7 @@
 //! * Processor: `client_threads` serves connections, `relay` runs consensus, `background` runs
 //!   low-priority threads, `runtime` configures the runtimes, `prefetch` fills the caches, `queue`
 //!   orders costly work, and `process` reports usage.
-//! * The log: `repeats` limits the rate of a line.
+//! * The log: `repeats` limits the rate of a line, and `log_text` its length.
 //! * The clock: `time` reads it.
 //! * Signals: `signals` waits for the request to stop.
 
@@ -17,6 +17,7 @@ pub mod client_threads;
 pub mod descriptors;
 pub mod disk;
 pub mod lock;
+pub mod log_text;
 pub mod memory;
 pub mod memory_limit;
 pub mod owner;

@@ -85,6 +85,11 @@ impl Settings {
         self.admin.as_ref().is_some_and(|admin| admin.norm == *name)
     }
 
+    /// Returns whether `dn` is a spelling of the administrator's DN.
+    pub fn names_admin(&self, dn: &str, schema: &Schema) -> bool {
+        NormDn::parse(dn, schema).is_some_and(|name| self.is_admin(&name))
+    }
+
     /// Returns the administrator's password as a `userPassword` value. It is empty if none is set.
     pub fn admin_password(&self) -> &[u8] {
         &self.record.admin_password

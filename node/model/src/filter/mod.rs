@@ -57,5 +57,21 @@ pub enum Filter {
     Extensible { rule: Option<Vec<u8>>, description: Option<Vec<u8>>, value: Vec<u8>, dn_attributes: bool },
 }
 
+impl Filter {
+    /// Returns the items from left to right, without the operators that combine them.
+    pub fn items(&self) -> impl Iterator<Item = &Filter> {
+        let mut pending = vec![self];
+        std::iter::from_fn(move || {
+            loop {
+                match pending.pop()? {
+                    Filter::And(members) | Filter::Or(members) => pending.extend(members.iter().rev()),
+                    Filter::Not(negated) => pending.push(negated),
+                    item => return Some(item),
+                }
+            }
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests;

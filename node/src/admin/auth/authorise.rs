@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bindery_ctl::connect::{PASSWORD_METADATA, USER_METADATA};
 use bindery_ctl::tls::Role;
-use bindery_model::dn::NormDn;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -179,12 +178,11 @@ pub async fn authorise(
                 "this node does not hold the directory yet, so it cannot check a password; start all nodes, and try again",
             ));
         }
-        let name = NormDn::parse(&user, view.schema());
         let stored = match view.settings().admin_password() {
             [] => Vec::new(),
             stored => vec![stored.to_vec()],
         };
-        (name.is_some_and(|name| view.settings().is_admin(&name)), stored)
+        (view.settings().names_admin(&user, view.schema()), stored)
     };
     // Verify the password even if the DN is wrong, so that timing does not reveal the
     // administrator's DN.

@@ -40,8 +40,8 @@ pub async fn add(
         request.attributes.iter().map(|(name, values)| (name.as_str(), values.as_slice())),
     )?;
     password::judge_added(connection, &view, &request)?;
-    let sets_admin_password =
-        admin_entry::is_named(&view, &request.dn) && admin_entry::adopts(&view, &connection.identity, &request)?;
+    let sets_admin_password = view.settings().names_admin(&request.dn, view.schema())
+        && admin_entry::adopts(&view, &connection.identity, &request)?;
     if has_clear_values {
         add::prepare_with(&view, &connection.identity, request.clone(), leniency)?;
         connection.link.check_password(connection.server.insecure)?;

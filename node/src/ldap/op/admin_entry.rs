@@ -5,17 +5,12 @@
 use bindery_directory::command::{ChangeKind, Command, Operation, SetAdmin, WriteControls};
 use bindery_directory::op::{add, configure, modify};
 use bindery_directory::{CONFORMANCE_LEVEL, Identity, ReadView};
-use bindery_model::dn::NormDn;
 use bindery_model::modify::Leniency;
 use bindery_model::password;
 
 use super::password::is_password;
 use crate::ldap::controls::{RareControls, RequestControls};
 use crate::ldap::respond::Answer;
-
-pub(super) fn is_named(view: &ReadView, dn: &str) -> bool {
-    NormDn::parse(dn, view.schema()).is_some_and(|name| view.settings().is_admin(&name))
-}
 
 /// Refuses a password that would lock the administrator out. Call this before hashing it.
 pub(super) fn check_new(values: &[Vec<u8>]) -> Result<(), Answer> {

@@ -14,7 +14,7 @@ use bindery_wire::request::ExtendedRequest;
 
 use super::login::{self, Proof};
 use super::request::require_here;
-use super::{admin_entry, password, proxied, transaction, write};
+use super::{password, proxied, transaction, write};
 use crate::ldap::connection::Connection;
 use crate::ldap::controls::RequestControls;
 use crate::ldap::respond::Answer;
@@ -113,7 +113,7 @@ async fn change_password(
     require_here(connection, dn.as_bytes(), controls)?;
     let (name, added) = match password::earlier(connection, &view, &dn, controls) {
         // The administrator's password is not that of an entry, even if a transaction adds one.
-        _ if admin_entry::is_named(&view, &dn) => (dn, None),
+        _ if view.settings().names_admin(&dn, view.schema()) => (dn, None),
         Earlier::Stored(name) => (name, None),
         Earlier::Added(add) => (add.dn.clone(), Some(add)),
     };

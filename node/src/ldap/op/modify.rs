@@ -47,7 +47,7 @@ pub async fn modify(
             connection.link.check_password(connection.server.insecure)?;
         }
         password::judge_modify(connection, view, &mut request, controls).await?;
-        let is_admin = admin_entry::is_named(view, &request.dn);
+        let is_admin = view.settings().names_admin(&request.dn, view.schema());
         if !is_admin && controls.rare().transaction.is_none() {
             password::drop_repeated(connection, view, &mut request).await?;
         }

@@ -19,7 +19,7 @@ use bindery_wire::result_code::ResultCode;
 
 use super::cost::SearchCost;
 use super::operations::Operation;
-use super::slow_searches::cut;
+use crate::host::log_text::cut;
 
 /// Keeps lines readable, however long the request is.
 const DETAIL_BYTES_MAX: usize = 2_000;

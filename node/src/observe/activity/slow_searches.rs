@@ -7,6 +7,7 @@ use bindery_model::filter::Filter;
 use parking_lot::Mutex;
 
 use super::cost::SearchCost;
+use crate::host::log_text::cut;
 
 /// The maximum number of shapes. The least recently seen one is evicted first.
 const SHAPES_MAX: usize = 64;
@@ -115,16 +116,6 @@ impl SlowSearches {
     }
 }
 
-/// Truncates `text` to at most `bytes` bytes, and appends "..." if it was longer.
-pub(super) fn cut(mut text: String, bytes: usize) -> String {
-    if text.len() > bytes {
-        let end = (0..=bytes).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
-        text.truncate(end);
-        text.push_str("...");
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -183,11 +174,5 @@ mod tests {
         assert!(shapes.iter().any(|shape| shape.filter == "(a0=?)"));
         assert!(!shapes.iter().any(|shape| shape.filter == "(a1=?)"));
         assert!(slow_searches.count("(a0=?)", COSTLY, SLOW_THRESHOLD, later + LOG_INTERVAL));
-    }
-
-    #[test]
-    fn truncation_respects_character_boundaries() {
-        assert_eq!(cut("äää".into(), 3), "ä...");
-        assert_eq!(cut("äää".into(), 6), "äää");
     }
 }

@@ -191,3 +191,9 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn items_come_in_the_order_of_the_string() {
+    let filter = Filter::parse("(&(a=1)(!(|(b=*)(&)(c>=3)))(d=4*))").unwrap();
+    assert_eq!(filter.items().map(Filter::to_string).collect::<Vec<_>>(), ["(a=1)", "(b=*)", "(c>=3)", "(d=4*)"]);
+}

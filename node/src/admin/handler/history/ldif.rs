@@ -5,7 +5,7 @@ use std::io;
 use bindery_directory::history::{ChangeRecord, Difference, Mark, RecordKind};
 use bindery_directory::password_policy::LOCKED_FOREVER;
 use bindery_directory::{ReadView, Settings, generalized_time};
-use bindery_model::dn::{Ava, Dn, NormDn, Rdn};
+use bindery_model::dn::{Ava, Dn, Rdn};
 use bindery_model::ldif::Writer;
 use bindery_model::schema::Schema;
 use bindery_wire::oid::control::PERMISSIVE_MODIFY;
@@ -132,8 +132,8 @@ impl Ldif<'_> {
             RecordKind::Modify => {
                 self.keep_restrictions(action, mark, &mut record);
                 // The administrator cannot be without a password.
-                if NormDn::parse(&record.dn, self.schema).is_some_and(|name| self.settings.is_admin(&name)) {
-                    record.differences.iter_mut().for_each(|own| own.is_absent &= own.attribute != PASSWORD);
+                for removed in record.differences.iter_mut().filter(|own| own.is_absent && own.attribute == PASSWORD) {
+                    removed.is_absent = !self.settings.names_admin(&record.dn, self.schema);
                 }
                 let differences = self.take_writable(mark, &mut record);
                 self.modify(&title, &record.dn, &differences, action)?;
