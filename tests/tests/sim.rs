@@ -7,8 +7,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bindery_raft::Role;
 use bindery_tests::count::scaled;
-use bindery_tests::sim::{Flaw, Plan, simulate};
+use bindery_tests::sim::history::{Event, Past};
+use bindery_tests::sim::{Flaw, Plan, property, simulate};
 use bindery_tests::skip;
 
 /// The product's allocator. Simulated nodes spend much of their time on small allocations.
@@ -177,7 +179,8 @@ fn one_seed_gives_one_trace() {
 fn finds(flaw: Flaw, promises: &[&str]) {
     for seed in 1..=SEEDS_TO_FIND {
         let Err(why) = run(&[Plan { seed, nodes: 3, faults: 8, flaw }], None).1 else { continue };
-        if let Some(found) = why.lines().find(|line| promises.iter().any(|promise| line.starts_with(promise))) {
+        let names_one = |part: &str| promises.iter().any(|promise| part.starts_with(promise));
+        if let Some(found) = why.lines().find(|line| line.split(": ").any(names_one)) {
             return println!("{flaw:?}: found by seed {seed}: {found}");
         }
     }
@@ -191,7 +194,16 @@ fn a_lost_sync_is_found() {
 
 #[test]
 fn a_forgotten_vote_is_found() {
-    finds(Flaw::ForgottenVote, &["election safety"]);
+    // Nearly always, the node has entries of that term, and so notices the loss itself.
+    finds(Flaw::ForgottenVote, &["election safety", "the log has entries of term"]);
+}
+
+#[test]
+fn a_term_that_goes_back_is_found() {
+    let mut properties = property::all(1);
+    let safety = properties.iter_mut().find(|own| own.name() == "election safety").expect("it is checked");
+    let mut see = |term| safety.see(&Event::Role { node: 0, role: Role::Follower, term }, &Past::default()).is_ok();
+    assert_eq!([see(2), see(3), see(2)], [true, true, false]);
 }
 
 #[test]

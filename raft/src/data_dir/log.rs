@@ -63,6 +63,13 @@ pub(crate) fn open_log(
     let log_identity = LogIdentity { cluster_id: member.cluster_id, node_id: member.node_id };
     let log = LogStore::open(&log_path(options), log_identity, identity.get().log_in_use, store_options(options));
     let log = log.map_err(start_error)?;
+    // A vote is durable before any entry of its term. But sled, like the file with two slots,
+    // falls back to an older record if a newer one is damaged.
+    let ((purged, last), voted) = (log.range(), log.vote().map_or(0, |vote| vote.leader_id.term));
+    if let Some(term) = last.filter(|_| last != purged).map(|last| last.leader_id.term).filter(|term| *term > voted) {
+        let why = format!("the log has entries of term {term}, but has lost its votes after term {voted}");
+        return Err(StartError::Damaged { path: log_path(options), why });
+    }
     // This id may vote from now on, so it must never start without its log.
     identity
         .update(|i| i.log_in_use = true)

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use bindery_proto::raft as wire;
 use bytes::Bytes;
+use openraft::LogIdOptionExt;
 use prost::Message;
 
 use crate::codec::{CodecError, log_id_option, log_id_to_wire, need, sixteen, vote_from_wire, vote_to_wire};
@@ -54,9 +55,16 @@ pub(crate) struct LogMeta {
     pub committed: Option<LogId>,
     pub purged: Option<LogId>,
     pub identity: Option<LogIdentity>,
+    /// The mark has been durable, so no crash can remove it.
+    pub has_mark: bool,
 }
 
 impl LogMeta {
+    /// Returns what stands in for a missing mark.
+    pub fn substitute_mark(&self) -> u64 {
+        if self.has_mark { self.committed.next_index() } else { 0 }
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         wire::LogMeta {
             vote: self.vote.as_ref().map(vote_to_wire),
@@ -65,6 +73,7 @@ impl LogMeta {
             identity: self
                 .identity
                 .map(|i| wire::LogIdentity { cluster_id: Bytes::copy_from_slice(&i.cluster_id), node_id: i.node_id }),
+            has_mark: self.has_mark,
         }
         .encode_to_vec()
     }
@@ -80,6 +89,7 @@ impl LogMeta {
                 cluster_id: sixteen(&identity.cluster_id, "cluster_id")?,
                 node_id: identity.node_id,
             }),
+            has_mark: meta.has_mark,
         })
     }
 }
@@ -127,6 +137,12 @@ pub(crate) trait Backend: Send + Sync {
     /// Returns the last index of the newest segment that ends at or before `upto` and is followed
     /// by at least `retain_bytes` of log. Purging up to that index frees disk space.
     fn purge_boundary(&self, upto: u64, retain_bytes: u64) -> Option<u64>;
+
+    /// Returns a file with entries that another program has deleted, moved or emptied, if the
+    /// layout can tell. It does not wait for the writer.
+    fn lost_file(&self) -> Option<PathBuf> {
+        None
+    }
 }
 
 /// Checks that log ids are contiguous and in order.

@@ -307,6 +307,27 @@ fn a_lost_end_is_damage_but_can_be_salvaged() {
     assert!(LogStore::open(path, IDENTITY, true, options()).is_ok(), "a torn mark proves nothing");
 }
 
+#[tokio::test]
+async fn losing_the_mark_with_the_entries_does_not_hide_their_loss() {
+    const SEGMENT: &str = "seg-00000000000000000000.log";
+    for (empties, names) in [(false, &["mark"][..]), (false, &["mark", SEGMENT]), (true, &["mark", SEGMENT])] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path(), LogKind::Segmented, false).unwrap();
+        log.store_committed(Some(make_log_id(1, 1, 2)));
+        assert!(append(&mut log, (0..3).map(|index| entry(1, index, 10)).collect()).await);
+        log.close().await.unwrap();
+        for path in names.iter().map(|name| dir.path().join(name)) {
+            if empties { std::fs::write(path, "") } else { std::fs::remove_file(path) }.unwrap();
+        }
+        let is_lost = names.contains(&SEGMENT);
+        assert_eq!(log.lost_file(), is_lost.then(|| dir.path().join(SEGMENT)));
+        for _ in 0..2 {
+            let error = open(dir.path(), LogKind::Segmented, true).err();
+            assert_eq!(error.is_some_and(|error| error.to_string().contains("lost its end")), is_lost, "{names:?}");
+        }
+    }
+}
+
 /// The state that must survive a crash.
 #[derive(Default)]
 struct Model {

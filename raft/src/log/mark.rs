@@ -26,15 +26,23 @@ fn encode(next_index: u64) -> Vec<u8> {
 }
 
 impl Mark {
-    /// Opens or creates the mark in the directory `log`. A torn record counts as zero.
-    pub fn open(files: &dyn LogFiles, log: &Path) -> io::Result<Mark> {
+    /// Opens the mark in the directory `log`. A missing or empty one starts at `if_missing`, and a
+    /// torn one at zero.
+    pub fn open(files: &dyn LogFiles, log: &Path, if_missing: u64) -> io::Result<Mark> {
         let file = open_or_create(files, &log.join(FILE))?;
-        let mut record = [0; RECORD_BYTES];
-        if file.length()? >= RECORD_BYTES as u64 {
-            file.read_at(&mut record, 0)?;
+        if file.length()? < RECORD_BYTES as u64 {
+            file.write_at(&encode(if_missing), 0)?;
         }
+        let mut record = [0; RECORD_BYTES];
+        file.read_at(&mut record, 0)?;
         let index = u64::from_le_bytes(*record.first_chunk().expect("eight of sixteen bytes"));
         Ok(Mark { file, next_index: if encode(index) == record { index } else { 0 } })
+    }
+
+    /// Makes the file outlast any crash, with its full length.
+    pub fn establish(&mut self, files: &dyn LogFiles, log: &Path) -> io::Result<()> {
+        self.lower(self.next_index)?;
+        files.sync_directory(log)
     }
 
     /// All entries below this index have been durable here.

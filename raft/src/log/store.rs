@@ -1,7 +1,7 @@
 //! [`LogStore`], through which the rest of the crate uses the log.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -89,7 +89,8 @@ fn open_backend(path: &Path, options: &StoreOptions) -> Result<(Opened, Mark), L
             SegmentedLog::open(options.files.clone(), path, options.segment_bytes, || open_meta(path, options))?
         }
     };
-    Ok((opened, Mark::open(&*options.files, path).map_err(|e| LogError::io(path, e))?))
+    let mark = Mark::open(&*options.files, path, opened.meta.as_ref().map_or(0, LogMeta::substitute_mark));
+    Ok((opened, mark.map_err(|e| LogError::io(path, e))?))
 }
 
 /// A log that [`LogStore::salvage`] has opened.
@@ -112,8 +113,8 @@ pub(crate) struct LogStore {
 impl LogStore {
     /// Opens or creates the log of `identity`. With `in_use`, a missing log is reported as damage.
     pub fn open(path: &Path, identity: LogIdentity, in_use: bool, options: StoreOptions) -> Result<LogStore, LogError> {
-        let (Opened { backend, meta, last }, mark) = open_backend(path, &options)?;
-        let meta = match meta {
+        let (Opened { backend, meta, last }, mut mark) = open_backend(path, &options)?;
+        let mut meta = match meta {
             Some(meta) => {
                 if meta.identity != Some(identity) {
                     return Err(LogError::damaged(path, "this log belongs to another identity"));
@@ -127,13 +128,15 @@ impl LogStore {
             None if in_use => {
                 return Err(LogError::damaged(path, "the log of this node is lost; it may have voted"));
             }
-            None => {
-                let meta = LogMeta { identity: Some(identity), ..LogMeta::default() };
-                backend.set_meta(&meta).map_err(|e| LogError::io(path, e))?;
-                backend.sync(SyncScope { entries: true, meta: true }).map_err(|e| LogError::io(path, e))?;
-                meta
-            }
+            None => LogMeta { identity: Some(identity), ..LogMeta::default() },
         };
+        // The log is new, or an older version has used it last.
+        if !meta.has_mark {
+            mark.establish(&*options.files, path).map_err(|e| LogError::io(path, e))?;
+            meta.has_mark = true;
+            backend.set_meta(&meta).map_err(|e| LogError::io(path, e))?;
+            backend.sync(SyncScope { entries: true, meta: true }).map_err(|e| LogError::io(path, e))?;
+        }
         Self::start(path, backend, Writer { meta, mark, last, failed: None }, options)
     }
 
@@ -155,8 +158,10 @@ impl LogStore {
         if options.kind == LogKind::Sled {
             return Ok(None);
         }
-        let mark = unless_lost(Mark::open(&*options.files, path).map_err(|e| LogError::io(path, e)))?;
-        let (marked, meta) = (mark.map_or(0, |mark| mark.next_index()), unless_lost(open_meta(path, options))?);
+        let meta = unless_lost(open_meta(path, options))?;
+        let substitute = meta.as_ref().and_then(Meta::meta).map_or(0, LogMeta::substitute_mark);
+        let mark = unless_lost(Mark::open(&*options.files, path, substitute).map_err(|e| LogError::io(path, e)))?;
+        let marked = mark.map_or(0, |mark| mark.next_index());
         Remains::find(options.files.clone(), path, meta, marked).map_err(|e| LogError::io(path, e))
     }
 
@@ -280,6 +285,11 @@ impl LogStore {
             state.tail.purge(upto.index);
         }
         self.submit(Job::Purge(upto))
+    }
+
+    /// See [`Backend::lost_file`].
+    pub fn lost_file(&self) -> Option<PathBuf> {
+        self.shared.backend.lost_file()
     }
 
     /// Returns the last durable vote. This node has sent no reply under a later one.

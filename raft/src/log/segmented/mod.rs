@@ -320,6 +320,18 @@ impl Backend for SegmentedLog {
         Ok(entries)
     }
 
+    fn lost_file(&self) -> Option<PathBuf> {
+        let listed = || self.state.try_lock().map(|state| state.segments.clone()).unwrap_or_default();
+        listed().iter().find_map(|shared| {
+            let (start, bytes) = shared.try_lock().map(|segment| (segment.start, segment.bytes))?;
+            let path = segment_path(&self.path, start);
+            let length = self.files.open(&path, false).and_then(|file| file.length());
+            let is_lost = length.map_or_else(|error| error.kind() == io::ErrorKind::NotFound, |length| length < bytes);
+            // The writer unlists a segment before it deletes the file.
+            (is_lost && listed().iter().any(|own| Arc::ptr_eq(own, shared))).then_some(path)
+        })
+    }
+
     fn purge_boundary(&self, upto: u64, retain_bytes: u64) -> Option<u64> {
         let state = self.state.lock();
         let sizes: Vec<_> = state

@@ -32,6 +32,8 @@ pub(super) struct Segment {
     zeroed: u64,
     /// Offsets of entries start, start + 32, ...
     sparse: Vec<u64>,
+    /// The file is never shorter than this.
+    pub bytes: u64,
     pub file: Arc<dyn LogFile>,
 }
 
@@ -55,7 +57,7 @@ impl Segment {
         file.allocate(bytes)?;
         file.sync()?;
         files.sync_directory(log)?;
-        Ok(Segment { start, count: 0, end: 0, durable: 0, zeroed: 0, sparse: Vec::new(), file })
+        Ok(Segment { start, count: 0, end: 0, durable: 0, zeroed: 0, sparse: Vec::new(), bytes, file })
     }
 
     pub fn last(&self) -> Option<u64> {
@@ -100,8 +102,9 @@ impl Segment {
         let path = segment_path(log, start);
         let fail = |e: io::Error| LogError::io(&path, e);
         let file = files.open(&path, false).map_err(fail)?;
+        let bytes = file.length().map_err(fail)?;
         let mut scan = Scan::new(file.clone()).map_err(fail)?;
-        let mut segment = Segment { start, count: 0, end: 0, durable: 0, zeroed: 0, sparse: Vec::new(), file };
+        let mut segment = Segment { start, count: 0, end: 0, durable: 0, zeroed: 0, sparse: Vec::new(), bytes, file };
         while limit.is_none_or(|limit| start + segment.count < limit)
             && let Some((header, data)) = scan.record(segment.end).map_err(fail)?
         {
