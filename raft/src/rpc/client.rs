@@ -37,6 +37,7 @@ use crate::blocking::BlockingCalls;
 use crate::codec::{self, MAX_MESSAGE_BYTES};
 use crate::core::snapshot::{Snapshot, SnapshotData};
 use crate::freshness::Freshness;
+use crate::network::BULK_PING_TIMEOUT;
 use crate::types::{Member, TC, Vote};
 
 type Rpc<T> = Result<T, RPCError<TC>>;
@@ -209,7 +210,10 @@ impl NetStreamAppend<TC> for Connection {
                 }
                 error
             };
-            let responses = self.call(self.purpose, SETUP_TIMEOUT, append).await.map_err(broke)?.into_inner();
+            // On a slow link, a call queues behind the entries of an abandoned one, as a ping
+            // does. Giving up early would only add to that queue.
+            let limit = if carries_entries { BULK_PING_TIMEOUT } else { SETUP_TIMEOUT };
+            let responses = self.call(self.purpose, limit, append).await.map_err(broke)?.into_inner();
             let mut responses = responses.map(move |response| {
                 let _lives_as_long_as_the_responses = &call;
                 let response = response.map_err(|s| broke(unreachable_peer(&s)))?;
