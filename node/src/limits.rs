@@ -154,6 +154,8 @@ pub const BARRIER_RETRY: Duration = Duration::from_millis(50);
 
 /// For this long after startup, a read waits for the node to catch up instead of being refused.
 pub const CATCH_UP_WAIT: Duration = Duration::from_secs(4);
+/// How often a node checks whether it has been behind the others for [`CATCH_UP_WAIT`].
+pub const BEHIND_POLL: Duration = Duration::from_secs(1);
 /// For this long after startup, a `prefer` read on a lagging node waits up to [`CATCH_UP_WAIT`]
 /// more. A node that lags for longer has a slow link, and must not delay every login.
 pub const SETTLING: Duration = Duration::from_secs(60);

@@ -18,7 +18,7 @@ use crate::host::lock::{self, LockError};
 use crate::host::memory::connection_bytes;
 use crate::host::signals::stop_signal;
 use crate::host::{descriptors, work_folder};
-use crate::ldap::{self, Server, ServerParts};
+use crate::ldap::{self, Ports, Server, ServerParts};
 use crate::limits;
 use crate::observe::activity::{self, Activity};
 use crate::observe::{http, metrics};
@@ -113,10 +113,17 @@ pub enum RunError {
 impl RunError {
     /// Returns whether files of another user could have caused this error.
     pub fn concerns_files(&self) -> bool {
-        use RunError::{Consensus, Directory, Lock, Log, Recovery, Seal};
+        use RunError::{Consensus, Directory, Label, Lock, Log, Parts, Recovery, Seal};
         matches!(
             self,
-            Lock(LockError::Io { .. }) | Recovery { .. } | Directory { .. } | Log { .. } | Seal(_) | Consensus(_)
+            Lock(LockError::Io { .. })
+                | Recovery { .. }
+                | Directory { .. }
+                | Log { .. }
+                | Parts { .. }
+                | Label(_)
+                | Seal(_)
+                | Consensus(_)
         )
     }
 }
@@ -135,7 +142,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
     tokio::spawn(crate::host::process::report_overruns(config.memory_bytes));
     // Try the ports before forming a cluster, so that a conflict leaves no state behind. Keep them
     // closed until the node can answer: a fetch may take long, and clients must try another node.
-    drop(open_listeners(&config).await?);
+    drop(ldap::listen(&config.ldap_listen).await?);
 
     let fetcher = Arc::new(Fetcher::new(config.name.clone(), config.peers.clone(), network.clone()));
     if let Some(id) = bindery_raft::stored_cluster_id(&raft)? {
@@ -158,7 +165,7 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
         _ = &mut signalled => return stopped_early(&fetcher),
     };
     network.learn_members_from(cluster.clone());
-    let listeners = open_listeners(&config).await?;
+    let listeners = ldap::listen(&config.ldap_listen).await?;
     let lender = Lender { directory: directory.clone(), bytes_max: config.budget.loan_bytes() };
     let passwords = Passwords::new(config.budget.password_hash_slots as usize, Some(lender), randomness.clone());
     let reads = Reads::new(cluster.clone(), directory.clone());
@@ -215,11 +222,8 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
         };
         tasks.push(http::serve(address, sources, stopped.clone()).await?);
     }
-    let (stop_clients, clients_stopped) = watch::channel(false);
-    for (address, listener) in config.ldap_listen.iter().zip(listeners) {
-        tasks.push(ldap::serve(clients, server.clone(), listener, clients_stopped.clone()));
-        tracing::info!("LDAP at {address}");
-    }
+    let mut ports = Ports::serve(clients.clone(), server, listeners);
+    config.ldap_listen.iter().for_each(|address| tracing::info!("LDAP at {address}"));
     tasks.extend(spawn_background_tasks(parts, bootstrap, machine, &stopped));
     drop(stopped);
 
@@ -228,25 +232,17 @@ pub async fn serve(config: Config, clients: &Spawner, errands: Errands) -> Resul
             tracing::info!("{name}: stopping");
             None
         }
-        why = cluster.failed() => Some(why),
+        why = cluster.failed() => Some(RunError::Ended(why)),
+        error = ports.follow(&cluster, &config.ldap_listen) => Some(error.into()),
     };
     fetcher.stop();
-    drop(clients_stopped);
-    leave(&cluster, &stop_clients).await;
+    leave(&cluster, ports).await;
     let _ = stop.send(true);
     for task in tasks {
         let _ = tokio::time::timeout(limits::STOP_TIMEOUT, task).await;
     }
     last_checkpoint(directory).await;
-    failure.map_or(Ok(()), |why| Err(RunError::Ended(why)))
-}
-
-async fn open_listeners(config: &Config) -> Result<Vec<ldap::Listening>, RunError> {
-    let mut listeners = Vec::new();
-    for listener in &config.ldap_listen {
-        listeners.push(ldap::listen(listener).await?);
-    }
-    Ok(listeners)
+    failure.map_or(Ok(()), Err)
 }
 
 /// Opens the directory. If a corrupt page prevents that, replaces the store with another node's
@@ -262,6 +258,9 @@ async fn open_directory(
     let prepared = data_dir::create_parts(&config.data).and_then(|()| label::remove_stale(&config.data));
     prepared.map_err(|source| RunError::Parts { data: config.data.clone(), source })?;
     label::check(&config.data)?;
+    if label::is_orphaned(&config.data)? {
+        return Err(with_advice(StartError::NotMember { dir: config.data.join("raft") }, config));
+    }
     let folder = config.data.join("store");
     let has_peers = config.has_peers();
     let open = || -> Result<_, DirectoryError> {
@@ -368,12 +367,9 @@ fn spawn_background_tasks(
 /// Shuts down gracefully. The node hands over leadership while it still serves clients, so that
 /// writes in flight reach the next leader. It then answers outstanding requests and closes the
 /// connections. Raft stops last.
-async fn leave(cluster: &Cluster, stop_clients: &watch::Sender<bool>) {
+async fn leave(cluster: &Cluster, ports: Ports) {
     cluster.hand_over().await;
-    let _ = stop_clients.send(true);
-    if tokio::time::timeout(limits::STOP_TIMEOUT, stop_clients.closed()).await.is_err() {
-        tracing::info!("disconnecting clients that did not finish in time");
-    }
+    ports.close().await;
     cluster.shutdown().await;
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A request passes through these modules in order:
 //!
-//! * `listener` accepts the connection.
+//! * `listener` accepts the connection. `ports` closes the listeners while the node is behind.
 //! * `handshake` gives it a turn to set up TLS.
 //! * `session` reads whole messages from the socket and writes the responses.
 //! * `dispatch` decodes a message, and checks it with `link` and `controls`.
@@ -32,6 +32,7 @@ mod listener;
 mod long_search;
 mod op;
 mod pass_through;
+mod ports;
 mod respond;
 mod scram;
 mod server;
@@ -40,7 +41,8 @@ mod slots;
 mod transaction;
 mod unsent;
 
-pub use listener::{ListenError, Listening, listen, serve};
+pub use listener::ListenError;
 pub use pass_through::PassThrough;
+pub use ports::{Ports, listen};
 pub use server::{Server, ServerParts};
 pub use slots::Capacity;

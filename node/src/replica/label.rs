@@ -60,6 +60,12 @@ pub fn check(data: &Path) -> Result<(), LabelError> {
     }
 }
 
+/// Returns whether the store has belonged to a cluster, but the node no longer does. Before its
+/// first checkpoint, such a store looks new.
+pub fn is_orphaned(data: &Path) -> Result<bool, LabelError> {
+    Ok(read(data)?.is_some() && !data.join("raft/identity").exists())
+}
+
 /// Removes a label that has outlived the store's file. It says nothing about the next one.
 pub fn remove_stale(data: &Path) -> io::Result<()> {
     let is_stale = data.join(LABEL).exists() && !store_file(data).try_exists()?;

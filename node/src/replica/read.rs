@@ -37,6 +37,7 @@ struct State {
     fallbacks: AtomicU64,
     /// Whether the node has kept up with the leader since its start, or has waited in vain.
     has_settled: AtomicBool,
+    ports_closed: AtomicBool,
 }
 
 impl Reads {
@@ -145,9 +146,17 @@ impl Reads {
         Ok(())
     }
 
+    /// Keeps the node from being ready before clients can connect again.
+    pub fn set_ports_closed(&self, are_closed: bool) {
+        self.state.ports_closed.store(are_closed, Ordering::Relaxed);
+    }
+
     /// Returns why this node refuses reads at the cluster's level, if that is known without
     /// attempting one.
     pub fn refusal(&self, can_confirm: bool) -> Option<String> {
+        if self.state.ports_closed.load(Ordering::Relaxed) {
+            return Some("the LDAP ports are closed until this node has caught up".to_owned());
+        }
         let settings = *self.directory.view().settings().in_force();
         let confirms = match settings.read_level {
             ReadLevel::Strict => true,

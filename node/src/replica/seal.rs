@@ -2,7 +2,8 @@
 //!
 //! A node that has caught up writes `raft/seal`. It holds the kernel's boot id, and the inode and
 //! ctime of the empty file `raft/seal.mark`. A copy cannot preserve the inode and ctime, and a
-//! machine that boots from a disk snapshot has a new boot id.
+//! machine that boots from a disk snapshot has a new boot id. The file has a second name in
+//! `raft/log`, so that replacing only that folder shows too.
 
 use std::fs::{self, Metadata};
 use std::io::{self, Write};
@@ -15,6 +16,7 @@ use crate::host::disk::sync_folder;
 
 const SEAL: &str = "raft/seal";
 const MARK: &str = "raft/seal.mark";
+const MARK_IN_LOG: &str = "raft/log/seal.mark";
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 fn changed_at(file: &Metadata) -> (i64, i64) {
@@ -40,6 +42,10 @@ fn is_touched(data: &Path, since: (i64, i64)) -> io::Result<bool> {
     Ok(files.iter().flatten().any(|file| changed_at(file) > since.max((file.mtime(), file.mtime_nsec()))))
 }
 
+fn is_in_log(data: &Path, mark: &Metadata) -> io::Result<bool> {
+    Ok(if_found(fs::metadata(data.join(MARK_IN_LOG)))?.is_some_and(|link| link.ino() == mark.ino()))
+}
+
 /// Any other error must stop the start, because it could hide a rollback.
 fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
@@ -63,7 +69,9 @@ pub fn inspect(data: &Path) -> io::Result<DiskHistory> {
     };
     let Some((sealed_mark, sealed_boot)) = seal.split_once('\n') else { return Ok(DiskHistory::Rebooted) };
     let Ok(mark) = fs::metadata(data.join(MARK)) else { return Ok(DiskHistory::Copied) };
-    if fingerprint(&mark) != sealed_mark || is_touched(data, changed_at(&mark))? {
+    // Deleting or overwriting the second name changes the ctime, but moving its folder does not.
+    let has_other_log = mark.nlink() > 1 && !is_in_log(data, &mark)?;
+    if fingerprint(&mark) != sealed_mark || has_other_log || is_touched(data, changed_at(&mark))? {
         fs::remove_file(data.join(MARK))?;
         return Ok(DiskHistory::Copied);
     }
@@ -76,6 +84,13 @@ pub fn renew(data: &Path) -> io::Result<()> {
     // Leave an existing mark untouched, so that a crash in this function does not look like a
     // copy.
     let mark = fs::OpenOptions::new().create(true).append(true).open(data.join(MARK))?;
+    if !is_in_log(data, &mark.metadata()?)? {
+        if_found(fs::remove_file(data.join(MARK_IN_LOG)))?;
+        // Some file systems have no links, and the log may be on another one.
+        if fs::hard_link(data.join(MARK), data.join(MARK_IN_LOG)).is_ok() {
+            sync_folder(&data.join("raft/log"))?;
+        }
+    }
     let seal = format!("{}\n{}", fingerprint(&mark.metadata()?), fs::read_to_string(BOOT_ID).unwrap_or_default());
     if fs::read(data.join(SEAL)).is_ok_and(|present| present == seal.as_bytes()) {
         return Ok(());
@@ -108,6 +123,9 @@ mod tests {
             ("echo more >> data/raft/log/seg-0.log; touch data/other", DiskHistory::Untouched),
             ("cp -a data copy; rm -r data; mv copy data", DiskHistory::Copied),
             ("cp -r data copy; cp -r copy/. data", DiskHistory::Copied),
+            ("cp -r data/raft/log log; rm -r data/raft/log; cp -r log data/raft", DiskHistory::Copied),
+            ("cp -r data/raft/log log; cp -r log data/raft", DiskHistory::Copied),
+            ("mv data/raft/log log; cp -r log data/raft", DiskHistory::Copied),
             ("mv data aside; mv aside data", DiskHistory::Copied),
             ("touch -d yesterday data/raft/log/seg-0.log", DiskHistory::Copied),
             ("sed -i '2s/.*/another boot/' data/raft/seal", DiskHistory::Rebooted),

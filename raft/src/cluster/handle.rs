@@ -1,5 +1,6 @@
 //! [`Cluster`], the public API of a running node.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -176,14 +177,29 @@ impl Cluster {
     }
 
     /// Returns the reason, if any, why this node may lack writes that it acknowledged before it
-    /// started. While there is one, the caller must only serve what [`Cluster::read`] has
-    /// confirmed.
+    /// started, or writes from before it joined. While there is one, the caller must only serve
+    /// what [`Cluster::read`] has confirmed.
     pub fn staleness(&self) -> Option<String> {
         match &*self.inner.phase.borrow() {
             Phase::Running(running) => self.inner.staleness(running),
             Phase::Joining(_) => None,
             Phase::Failed(_) | Phase::Stopped => Some(BarrierError::Stopped.to_string()),
         }
+    }
+
+    /// Returns whether this node cannot serve reads yet, but knows of another one that should: it
+    /// is joining a cluster that it has found, or catches up with a leader.
+    pub fn is_behind_others(&self) -> bool {
+        let Some(running) = self.inner.running() else { return self.inner.has_found_cluster.load(Ordering::Relaxed) };
+        let follows_leader = || self.status().leader.is_some_and(|leader| leader != running.id);
+        // A new node names no leader until it has a membership, which may come with a snapshot.
+        self.inner.is_before_admission(&running) || self.inner.staleness(&running).is_some() && follows_leader()
+    }
+
+    /// Returns a file of the log that another program has deleted, moved or emptied. This reads
+    /// the disk.
+    pub fn lost_log_file(&self) -> Option<PathBuf> {
+        self.inner.running()?.log.lost_file()
     }
 
     /// Returns the index of the last entry that this node has applied.

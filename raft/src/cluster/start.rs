@@ -132,6 +132,7 @@ pub(super) async fn start(
         identity: Mutex::new(identity),
         process: seed(&*randomness),
         phase: watch::Sender::new(Phase::Joining("starting".into())),
+        has_found_cluster: AtomicBool::new(false),
         tenure: OnceLock::new(),
         diverged: Arc::default(),
         proposals: Admission::new(options.max_pending_proposals),

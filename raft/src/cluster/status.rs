@@ -6,6 +6,7 @@ use openraft::ServerState;
 use openraft::vote::RaftLeaderId;
 
 use crate::codec::hex;
+use crate::data_dir::plan::admission_index;
 use crate::error::BarrierError;
 use crate::log::STALLED_AFTER;
 use crate::metrics::{hears_quorum, last_contact, leader_id, matched_index};
@@ -103,7 +104,9 @@ impl Running {
                 }
             })
             .collect();
-        if !status.members.iter().any(|m| m.id == self.id) && !status.members.is_empty() {
+        // A new node passes through the memberships from before its admission.
+        let is_current = metrics.membership_config.log_id().map(|id| id.index) >= admission_index(self.id);
+        if is_current && !status.members.iter().any(|m| m.id == self.id) && !status.members.is_empty() {
             status.trouble = Some("this node is no longer a member".into());
         }
         if let Err(fatal) = &metrics.running_state {

@@ -10,7 +10,18 @@ use crate::types::{Member, Membership};
 
 pub(crate) const FIRST_FOUNDER_ID: u64 = 1;
 /// Founders have ids from 1 up to this number. Members that join later have higher ids.
-pub(crate) const MAX_FOUNDERS: usize = 1024;
+const MAX_FOUNDERS: usize = 1024;
+
+/// Returns the id of the node that the entry at `index` admits. A committed index is unique, and
+/// the offset skips the founders' ids.
+pub(crate) fn admitted_id(index: u64) -> u64 {
+    index + MAX_FOUNDERS as u64
+}
+
+/// Reverses [`admitted_id`]. Returns `None` for a founder.
+pub(crate) fn admission_index(id: u64) -> Option<u64> {
+    id.checked_sub(MAX_FOUNDERS as u64).filter(|index| *index > 0)
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Founder {

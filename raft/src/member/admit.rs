@@ -7,7 +7,7 @@ use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Duration, Instant};
 
 use crate::codec::{MAX_MEMBERS, MAX_NAME_BYTES};
-use crate::data_dir::plan::MAX_FOUNDERS;
+use crate::data_dir::plan::admitted_id;
 use crate::joint::Step;
 use crate::metrics::{Metrics, is_membership_committed, last_contact, leader_id, matched_index};
 use crate::state::inner::Inner;
@@ -153,8 +153,7 @@ impl Inner {
             }
         }
         let blank = running.raft.write_blank().await.map_err(why_unwritten)?;
-        // A committed index is unique, and the offset skips the founders' ids.
-        let id = blank.log_id.index + MAX_FOUNDERS as u64;
+        let id = admitted_id(blank.log_id.index);
         tracing::info!(name = member.name, id, "admitting a node");
         changes.push(ChangeMembers::AddNodes([(id, member)].into()));
         self.change(running, ChangeMembers::Batch(changes)).await?;

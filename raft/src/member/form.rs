@@ -1,5 +1,7 @@
 //! Makes a blank node a member, by bootstrapping a new cluster or joining the existing one.
 
+use std::sync::atomic::Ordering;
+
 use bindery_proto::raft as wire;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -101,7 +103,9 @@ async fn round(inner: &Inner, grace_over: bool) -> Result<Step, String> {
             return Ok(Step::Member(member, Some(plan)));
         }
     }
-    if let Some(address) = join_address(&answers, inner.configured_names().len()) {
+    let address = join_address(&answers, inner.configured_names().len());
+    inner.has_found_cluster.store(address.is_some(), Ordering::Relaxed);
+    if let Some(address) = address {
         return join(inner, address).await;
     }
     let names = inner.founder_names();

@@ -46,6 +46,8 @@ pub(crate) struct Inner {
     pub tenure: OnceLock<Arc<Tenure>>,
     /// See [`crate::Cluster::set_diverged`].
     pub diverged: Arc<AtomicBool>,
+    /// In the last round of discovery, a peer was a member of a cluster.
+    pub has_found_cluster: AtomicBool,
     pub proposals: Admission,
     pub tasks: Mutex<Vec<AbortHandle>>,
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use openraft::raft::VoteRequest;
 use tokio::time::{Duration, Instant};
 
+use crate::data_dir::plan::admission_index;
 use crate::freshness::Floor;
 use crate::member::floor::{Coverage, Round};
 use crate::options::DiskHistory;
@@ -34,8 +35,19 @@ impl Inner {
         freshness.applied.fetch_or(reached, Ordering::AcqRel) || reached
     }
 
+    /// Returns whether this node has joined, and has not yet applied what came before. It replays
+    /// the log from its start, so its state may have passwords that were changed long ago.
+    pub(crate) fn is_before_admission(&self, running: &Running) -> bool {
+        let admission = admission_index(running.id);
+        // The machine may have fetched a newer state, but asking it takes a lock.
+        running.apply.applied.applied() < admission && self.machine.applied().position.map(|own| own.index) < admission
+    }
+
     /// See [`crate::Cluster::staleness`].
     pub(crate) fn staleness(&self, running: &Running) -> Option<String> {
+        if self.is_before_admission(running) {
+            return Some("reads are refused: this node has joined, and is still copying the directory".into());
+        }
         if self.is_fresh(running) || running.freshness.state.lock().benefit_of_doubt {
             return None;
         }

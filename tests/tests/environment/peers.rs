@@ -50,11 +50,16 @@ pub fn purge_past(node: &Node, entry: u64, kib: usize) {
     });
 }
 
-fn proxied(extra: &str) -> (ProcessCluster, Vec<Proxy>) {
+fn empty_and_proxied(extra: &str) -> (ProcessCluster, Vec<Proxy>) {
     let mut cluster = ProcessCluster::prepare(ClusterOptions { extra: extra.into(), ..ClusterOptions::default() });
     let proxies = in_front_of(&cluster);
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.wait_ready(Duration::from_secs(60));
+    (cluster, proxies)
+}
+
+fn proxied(extra: &str) -> (ProcessCluster, Vec<Proxy>) {
+    let (cluster, proxies) = empty_and_proxied(extra);
     load(&cluster.nodes[0], &people(1));
     cluster.equal_dumps();
     (cluster, proxies)
@@ -96,6 +101,64 @@ fn a_restarted_follower_that_is_still_catching_up_accepts_no_old_password() {
     admin.modify(&dn("u0"), &[(Replace, "jpegPhoto", &[&photo]), (Replace, "userPassword", &[])]).unwrap().ok();
     assert_eq!(Client::connect(follower.ldap).unwrap().bind(&dn("u0"), "secret").unwrap().code, 49);
     assert_eq!(metric(follower, "bindery_unconfirmed_reads_total"), 0.0);
+}
+
+#[test]
+fn a_node_that_replays_the_log_on_a_new_disk_accepts_no_old_password_and_turns_clients_away() {
+    let (mut cluster, proxies) = empty_and_proxied("");
+    let at = cluster.leader();
+    let (emptied, mut admin) = ((at + 1) % 3, Client::admin(cluster.nodes[at].ldap).unwrap());
+    // After a bulk load, the node would fetch the present state instead.
+    admin.add_suffix().unwrap().ok();
+    admin.add_person(SUFFIX, "ada").unwrap().ok();
+    let (ada, mut rng) = (format!("uid=ada,{SUFFIX}"), Rng::new(1));
+    let mut replace = |name, value: &str| drop(admin.modify(&ada, &[(Replace, name, &[value])]).unwrap().ok());
+    replace("userPassword", "old");
+    (0..120).for_each(|_| replace("jpegPhoto", &noise(&mut rng, 100 << 10)));
+    replace("userPassword", "new");
+
+    cluster.nodes[emptied].kill();
+    cluster.nodes[emptied].wipe();
+    proxies[emptied].throttle(Some(700 << 10));
+    cluster.nodes[emptied].start();
+    let node = &cluster.nodes[emptied];
+    let log_in = |password| Client::connect(node.ldap).and_then(|mut client| client.bind(&ada, password));
+    eventually(node, |node| {
+        assert!(log_in("old").map_or(true, |answer| answer.code == 52));
+        node.output().contains("closing the LDAP ports")
+    });
+    eventually(node, |node| Client::connect(node.ldap).is_err() && answers(node, "/ready", 503, "still copying"));
+    assert!(!text(&node.admin(&["status", "--local"])).contains("no longer a member"));
+    proxies[emptied].throttle(None);
+    eventually(node, |node| answers(node, "/ready", 200, ""));
+    log_in("new").unwrap().ok();
+}
+
+#[test]
+fn a_node_on_a_new_disk_gets_its_snapshot_over_a_slow_link_and_turns_clients_away() {
+    let (mut cluster, proxies) = proxied(SHORT_LOG);
+    let at = cluster.leader();
+    let (emptied, leader) = ((at + 1) % 3, &cluster.nodes[at]);
+    let photo = noise(&mut Rng::new(1), 4 << 20);
+    Client::admin(leader.ldap).unwrap().modify(&dn("u0"), &[(Replace, "jpegPhoto", &[&photo])]).unwrap().ok();
+    let written = index(leader, "commit");
+    eventually(leader, |leader| {
+        let filler = "x".repeat(100 << 10);
+        Client::admin(leader.ldap).unwrap().modify(SUFFIX, &[(Replace, "description", &[&filler])]).unwrap().ok();
+        index(leader, "purged") > written
+    });
+
+    cluster.nodes[emptied].kill();
+    cluster.nodes[emptied].wipe();
+    // Each batch with which the leader probes the log takes seconds.
+    proxies[emptied].throttle(Some(200 << 10));
+    cluster.nodes[emptied].start();
+    let node = &cluster.nodes[emptied];
+    eventually(node, |node| node.output().contains("receiving a snapshot") && Client::connect(node.ldap).is_err());
+    assert_eq!(index(node, "purged"), 0, "the snapshot is still under way");
+    proxies[emptied].throttle(None);
+    eventually(node, |node| answers(node, "/ready", 200, ""));
+    Client::admin(node.ldap).unwrap();
 }
 
 #[test]

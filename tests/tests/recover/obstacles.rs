@@ -11,7 +11,9 @@ use bindery_tests::count::scaled;
 use bindery_tests::disk::SmallDisk;
 use bindery_tests::process::{ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
 use bindery_tests::skip;
-use bindery_tests::support::{copy, eventually, fails, has, loaded, patience, people, succeeds, text, wait_until};
+use bindery_tests::support::{
+    copy, eventually, fails, has, loaded, patience, people, single, succeeds, text, wait_until,
+};
 
 use crate::{IN_LOG, IN_STORE, RECOVER, emptied, refusal, run, serves, small, survivor};
 
@@ -59,6 +61,50 @@ fn the_only_node_reports_the_lost_end_of_its_log_and_keeps_the_rest() {
     has(&refusal(node), "the log has lost its end");
     succeeds(&run(node, RECOVER), "has lost the end of its log, so the writes after log index");
     serves(&mut cluster, IN_STORE + 1);
+}
+
+#[test]
+fn deleting_the_files_of_the_log_to_free_space_is_noticed() {
+    let mut cluster = loaded(small(), &people(IN_STORE));
+    let node = &mut cluster.nodes[0];
+    node.stop();
+    node.start();
+    cluster.wait_ready(patience());
+    let node = &mut cluster.nodes[0];
+    let paths = fs::read_dir(node.data().join("raft/log")).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.is_file()).for_each(|path| fs::remove_file(path).unwrap());
+    assert_eq!(node.admin(&["healthcheck"]).status.code(), Some(2));
+    node.kill();
+    has(&refusal(node), "the log has lost its end");
+    succeeds(&run(node, RECOVER), "new cluster");
+}
+
+#[test]
+fn a_node_without_its_log_founds_no_new_cluster_even_before_its_first_checkpoint() {
+    let mut cluster = ProcessCluster::start(single());
+    let node = &mut cluster.nodes[0];
+    Client::admin(node.ldap).unwrap().add_suffix().unwrap().ok();
+    eventually(node, |node| node.data().join("store/cluster").exists());
+    node.kill();
+    fs::rename(node.data().join("raft"), node.directory.join("raft")).unwrap();
+    has(&refusal(node), "identity and log are missing");
+}
+
+#[test]
+fn a_node_that_has_lost_its_latest_votes_does_not_start() {
+    let mut cluster = loaded(ClusterOptions { nodes: 3, ..small() }, &people(1));
+    let stored = cluster.nodes[2].data().join("raft/log/meta.sled");
+    let older = cluster.path().join("meta.sled");
+    cluster.nodes[2].stop();
+    copy(&stored, &older);
+    cluster.nodes[2].start();
+    cluster.wait_ready(patience());
+    eventually(&cluster.nodes[0], |node| node.admin(&["leader", "transfer", "--to", "node3"]).status.success());
+    Client::admin(cluster.nodes[2].ldap).unwrap().add_person(SUFFIX, "later").unwrap().ok();
+    cluster.nodes[2].stop();
+    fs::remove_dir_all(&stored).unwrap();
+    fs::rename(&older, &stored).unwrap();
+    has(&refusal(&mut cluster.nodes[2]), "has lost its votes");
 }
 
 /// With its vote, the node that has missed the write would lead, and undo it.

@@ -9,7 +9,7 @@ use bindery_proto::admin::peer_client::PeerClient;
 use bindery_proto::admin::{
     Activity, CertificateStatus, NodeStatus, OperationActivity, ReportRequest, SearchShape, StatusReply, StatusRequest,
 };
-use bindery_raft::{MemberStatus, Network, Role};
+use bindery_raft::{Cluster, MemberStatus, Network, Role};
 use futures_util::future::join_all;
 use tonic::Request;
 
@@ -63,7 +63,7 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
     let cluster = parts.cluster.status();
     let mut status = convert::own(&cluster);
     // A node that waits to join has no log yet, and nothing to lose.
-    let deleted = || cluster.last_log.and_then(|_| deleted(&parts.config.data));
+    let deleted = || cluster.last_log.and_then(|_| deleted(&parts.config.data, &parts.cluster));
     if let Some(report) = repair::report(&parts.cluster, &parts.directory).or_else(deleted) {
         (status.damaged, status.trouble) = (true, report);
     } else if parts.cluster.has_diverged() {
@@ -125,9 +125,10 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
 }
 
 /// Reports state that the node still has open, but that would be gone after a restart.
-fn deleted(data: &Path) -> Option<String> {
-    let parts = [data_dir::store_file(data), data.join("raft/log")];
-    let path = parts.into_iter().find(|path| path.try_exists().is_ok_and(|exists| !exists))?;
+fn deleted(data: &Path, cluster: &Cluster) -> Option<String> {
+    let parts = [data_dir::store_file(data), data.join("raft/log"), data.join("raft/identity")];
+    let missing = parts.into_iter().find(|path| path.try_exists().is_ok_and(|exists| !exists));
+    let path = missing.or_else(|| cluster.lost_log_file())?;
     Some(format!(
         "{} has been deleted or moved: unless other nodes have the data, run \"bindery backup\" before this node stops",
         path.display()

@@ -116,11 +116,12 @@ impl Driver {
         self.copies[n] = None;
         let node = &self.nodes[n];
         node.has_left.store(false, Ordering::Relaxed);
-        node.restored.store(false, Ordering::Relaxed);
+        let was_restored = node.restored.swap(false, Ordering::Relaxed);
         // Otherwise the founders might form a second cluster.
         node.lists_all.store(true, Ordering::Relaxed);
-        node.applied_index.store(0, Ordering::Relaxed);
-        node.owed_index.store(0, Ordering::Relaxed);
+        // It must not serve the old states that it passes through while it replays the log.
+        let applied = node.applied_index.swap(0, Ordering::Relaxed);
+        node.owed_index.store(if was_restored { 0 } else { applied }, Ordering::Relaxed);
     }
 
     /// Restores a backup on one node while its peers run, and schedules a wipe of that node.
