@@ -231,11 +231,14 @@ fn the_reserve_holds_on_a_disk_that_has_only_the_store_or_the_log() {
         let mut client = Client::admin(node.ldap).expect("a ready node");
         client.add_suffix().expect("a connection").ok();
 
+        client.add_person(SUFFIX, "early").expect("a connection").ok();
+
         let space = rustix::fs::statvfs(&folder).expect("a mounted disk");
         let filler = vec![1; (space.f_bavail * space.f_frsize) as usize - (3 << 20)];
         std::fs::write(folder.join("filler"), filler).expect("space");
         support::eventually(node, |node| support::answers(node, "/ready?write", 503, "almost full"));
         assert_eq!(client.add_person(SUFFIX, "late").expect("a connection").code, 53);
+        node.admin_ok(&["account", "lock", &format!("uid=early,{SUFFIX}")]);
         assert!(support::metric(node, "bindery_disk_free_bytes") < f64::from(4 << 20));
 
         std::fs::remove_file(folder.join("filler")).expect("it was written");

@@ -7,7 +7,7 @@ use crate::replica::read::Reads;
 use crate::replica::{clock, repair, seed};
 
 pub const DISK_HANGS: &str = "this node cannot store writes, because its disk hangs: check the disk";
-pub const LOW_ON_SPACE: &str = "the disks of most nodes are almost full: only deletions are accepted";
+pub const LOW_ON_SPACE: &str = "the disks of most nodes are almost full: only deletions and locks are accepted";
 
 /// Returns the reasons why this node cannot serve LDAP reads at its read level, if any.
 pub fn read_obstacles(cluster: &Cluster, directory: &Directory, reads: &Reads) -> Vec<String> {

@@ -198,7 +198,8 @@ impl Writes {
     /// Refuses a command that needs disk space while most nodes are low on it.
     pub fn require_free_space(&self, command: &Command) -> Result<(), OpError> {
         if command.needs_disk_space() && self.shared.cluster.is_low_on_space() {
-            let why = "the disks of the nodes are almost full: until there is room, only deletions are accepted";
+            let why =
+                "the disks of the nodes are almost full: until there is room, only deletions and locks are accepted";
             return Err(OpError::new(OpErrorKind::UnwillingToPerform, why));
         }
         Ok(())

@@ -292,7 +292,11 @@ fn a_mirror_lifts_a_lock_only_if_the_export_would_show_it() {
     for uid in ["u0", "u1"] {
         node.admin_ok(&["account", "lock", &dn(uid)]);
     }
+    let export = export.replace("nsUniqueId: 1\n", "nsUniqueId: 1\ntitle: cleared\n");
     succeeds(&mirror(node, &export, &[]), "1 replaced, 2 unchanged");
+    // The new content may have a new password, and the old one must stay barred until then.
+    let history = node.admin_ok(&["history", &dn("u0")]);
+    assert!(history.find("cleared").unwrap() < history.rfind("nsAccountLock").unwrap(), "{history}");
     login(node, "u0");
     assert_eq!(found(node, "(|(nsAccountLock=*)(pwdAccountLockedTime=*))"), Some(1));
     succeeds(&mirror(node, &export, &[]), "3 unchanged");

@@ -4,7 +4,7 @@ use super::account::{AccountUnlock, PasswordRehash, PasswordTried};
 use super::bulk_load::{LoadAbort, LoadBegin, LoadCommit, LoadRenew};
 use super::cluster::{ClockAccept, FeatureRaise, SessionOpen, Upkeep, Verify};
 use super::configure::{Bootstrap, SchemaAdd, SchemaDrop, SetAdmin, SetSetting, Suffix};
-use super::entry::{Add, AddBlock, ChangeKind, Delete, Modify, ModifyDn, WriteControls};
+use super::entry::{Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, Modify, ModifyDn, WriteControls};
 use super::index::{IndexBuild, IndexChange};
 use crate::access::{Identity, Peer};
 use crate::error::{OpError, OpErrorKind};
@@ -15,6 +15,10 @@ use prost::Message;
 /// The maximum number of entries that a command may touch, so that none blocks the writer for
 /// long.
 pub const ENTRIES_MAX: usize = 1000;
+/// What `bindery account lock` sets.
+pub(crate) const LOCK_ATTRIBUTES: [&str; 2] = ["nsAccountLock", "pwdAccountLockedTime"];
+/// Enough for a time with fractions of a second.
+const LOCK_BYTES_MAX: usize = 32;
 /// The size of the largest encoded command that the log accepts.
 pub const COMMAND_BYTES_MAX: usize = 20 << 20;
 /// The highest feature level that this release can apply. Each command states the level that it
@@ -70,19 +74,28 @@ pub struct Command {
 }
 
 impl Command {
-    /// Returns whether the command needs free disk space. Other commands, such as deletions, are
-    /// still accepted when the disks are almost full.
+    /// Returns whether the command needs free disk space. Other commands, such as deletions and
+    /// locks, are still accepted when the disks are almost full.
     pub fn needs_disk_space(&self) -> bool {
         match &self.operation {
             Some(Operation::Add(_) | Operation::AddBlock(_) | Operation::IndexAdd(_) | Operation::IndexBuild(_)) => {
                 true
             }
-            Some(Operation::Modify(modify)) => {
-                modify.changes.iter().any(|change| change.kind != ChangeKind::Delete as i32)
-            }
+            Some(Operation::Modify(modify)) => !modify.changes.iter().all(is_removal_or_lock),
             Some(Operation::Transaction(transaction)) => transaction.updates.iter().any(Command::needs_disk_space),
             _ => false,
         }
+    }
+}
+
+/// Barring an account cannot wait for a larger disk.
+fn is_removal_or_lock(change: &Change) -> bool {
+    let Some(AttributeValues { description, values }) = &change.attribute else { return true };
+    let is_lock = || LOCK_ATTRIBUTES.iter().any(|name| name.eq_ignore_ascii_case(description));
+    match &values[..] {
+        _ if change.kind == ChangeKind::Delete as i32 => true,
+        [only] => change.kind == ChangeKind::Replace as i32 && only.len() <= LOCK_BYTES_MAX && is_lock(),
+        values => values.is_empty(),
     }
 }
 

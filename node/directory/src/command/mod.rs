@@ -25,6 +25,7 @@ pub use entry::{
     Add, AddBlock, AttributeValues, Change, ChangeKind, Delete, ExistingMode, Modify, ModifyDn, ReadWanted,
     WriteControls,
 };
+pub(crate) use envelope::LOCK_ATTRIBUTES;
 pub use envelope::{
     CHAINS_LEVEL, COMMAND_BYTES_MAX, Command, ENTRIES_MAX, FEATURE_LEVEL, LOCKS_LEVEL, OPTIONS_LEVEL, Once, Operation,
     PROTOCOL_LEVEL, Requester, Transaction,

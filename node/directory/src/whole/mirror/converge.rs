@@ -125,6 +125,7 @@ fn put_uncontested(
         {
             return Err(MirrorError::Disturbed(add.dn));
         }
+        let mut lifted = Vec::new();
         if let Some(id) = wanted.occupant {
             let old = stored::load_whole(view.store(), id)?;
             // Replacing an entry keeps the spelling of its name.
@@ -135,22 +136,27 @@ fn put_uncontested(
             } else if wanted.equals(&old.entry, view.schema()) {
                 return Ok(false);
             }
-            lift(&add.dn, &wanted.lifted(&old.entry, view.schema()), block.target)?;
+            lifted = wanted.lifted(&old.entry, view.schema());
         }
         if !wanted.rivals(&view)?.is_empty() {
             missing_parent = wanted.occupant.is_none().then(|| key.to_vec());
             return Ok(true);
         }
+        lift(&add, &lifted, block)?;
         block.push(add).map(|()| false)
     })?;
     block.flush()
 }
 
-/// Removes `attributes` from the entry `dn`.
-fn lift(dn: &str, attributes: &[&str], target: &dyn Target) -> Result<(), MirrorError> {
+/// Removes `attributes` from an entry, but only after `add` has replaced it: a lock must outlast
+/// the old password. The caller writes `add` again, because this changes the timestamps.
+fn lift(add: &Add, attributes: &[&str], block: &mut Block<'_>) -> Result<(), MirrorError> {
     if attributes.is_empty() {
         return Ok(());
     }
+    block.push(add.clone())?;
+    block.flush()?;
+    let (dn, target) = (&add.dn, block.target);
     let remove = |name: &&str| Change {
         kind: ChangeKind::Replace as i32,
         attribute: Some(AttributeValues { description: (*name).to_owned(), values: Vec::new() }),
@@ -173,6 +179,10 @@ fn put_contested(input: &mut Replay, covered: &Ordinals, block: &mut Block<'_>) 
                     release(rival, attribute, &wanted, target)?;
                 }
             }
+        }
+        let view = target.view()?;
+        if let Some(id) = find_dn(&view, &add.dn)? {
+            lift(&add, &wanted.lifted(&stored::load_whole(view.store(), id)?.entry, view.schema()), block)?;
         }
         block.push(add).map(|()| false)
     })?;

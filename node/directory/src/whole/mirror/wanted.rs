@@ -5,6 +5,7 @@ use crate::change::new_entry::{self, Origin, Spelled};
 use crate::change::operational::Operational;
 use crate::change::password::ACCOUNT_ATTRIBUTES;
 use crate::command::Add;
+use crate::command::LOCK_ATTRIBUTES;
 use crate::error::DirectoryError;
 use crate::index::record::{Kind, record_key};
 use crate::index::{IndexTypes, posting};
@@ -22,9 +23,6 @@ use std::collections::BTreeSet;
 /// Every stored entry has these, so their absence from the input is no difference.
 const GENERATED: [&str; 6] =
     ["entryUUID", "entryCSN", "creatorsName", "createTimestamp", "modifiersName", "modifyTimestamp"];
-
-/// What `bindery account lock` sets.
-const LOCK: [&str; 2] = [DISABLED, "pwdAccountLockedTime"];
 
 /// An entry's id plus this number stands in for a name or a required value. Digits suit nearly
 /// every syntax, and systems do not assign user or group ids this high.
@@ -71,7 +69,7 @@ impl Wanted {
         if self.is_dumped || !has(&self.entry, "nsUniqueId") {
             return Vec::new();
         }
-        let lock = LOCK.into_iter().filter(|_| is_lifted(&DISABLED));
+        let lock = LOCK_ATTRIBUTES.into_iter().filter(|_| is_lifted(&DISABLED));
         lock.chain(["pwdPolicySubentry"]).filter(is_lifted).collect()
     }
 
