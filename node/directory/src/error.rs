@@ -200,6 +200,13 @@ impl DirectoryError {
         }
     }
 
+    /// Returns whether a file's mode, its owner or its mount keeps this process from using it.
+    pub fn is_forbidden(&self) -> bool {
+        use std::io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
+        matches!(self, DirectoryError::Store(StoreError::Io { source, .. }) | DirectoryError::File { source, .. }
+            if matches!(source.kind(), PermissionDenied | ReadOnlyFilesystem))
+    }
+
     /// Creates a [`DirectoryError::Inconsistent`].
     pub fn inconsistent(what: impl Into<String>) -> DirectoryError {
         DirectoryError::Inconsistent(what.into())

@@ -14,7 +14,7 @@ pub enum LockError {
     #[error("{path}: another bindery process uses this data directory: stop it first, or give this node its own (--data)", path = .0.display())]
     InUse(PathBuf),
     /// The directory or its lock file cannot be created, opened or locked.
-    #[error("data directory {path}: {source}; choose one that this user can write to (--data)", path = path.display())]
+    #[error("data directory {path}: {source}; check its owner and its mount, or choose one that this user can write to (--data)", path = path.display())]
     Io {
         path: PathBuf,
         #[source]

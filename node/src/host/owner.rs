@@ -16,10 +16,15 @@ pub fn advice(data: &Path) -> Option<String> {
         return None;
     }
     let (path, owner) = find_foreign(data, me, DEPTH_MAX)?;
+    // chown follows a link only if it is named, and with a slash at its end.
+    let links = path.ancestors().skip(usize::from(!path.is_dir())).take_while(|folder| *folder != data);
+    let links = links.filter(|folder| folder.is_symlink()).map(|link| link.join(""));
+    let folders: Vec<_> =
+        [data.to_owned()].into_iter().chain(links).map(|folder| folder.display().to_string()).collect();
     Some(format!(
         "{} belongs to user {owner}, perhaps after a command with sudo; run this as root first: chown -R {me} {}",
         path.display(),
-        data.display()
+        folders.join(" ")
     ))
 }
 

@@ -117,6 +117,9 @@ pub fn advice(error: &DirectoryError, has_peers: bool) -> &'static str {
         DirectoryError::Format { .. } | DirectoryError::FeatureLevel { .. } => {
             "a newer version of Bindery has written this store: start that version"
         }
+        _ if error.is_forbidden() => {
+            "check the owner and the mode of the store, and that its disk is mounted for writing"
+        }
         _ if has_peers => {
             "if the disk is damaged and the other nodes are intact, stop this node, empty its data directory and start \
              it again: the cluster replaces it"
