@@ -300,7 +300,7 @@ impl Client {
         let config = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
-            .with_root_certificates(authorities.0)
+            .with_root_certificates(authorities.roots)
             .with_no_client_auth();
         let name = ServerName::from(self.stream.peer_addr()?.ip());
         let mut tls = ClientConnection::new(Arc::new(config), name).map_err(io::Error::other)?;

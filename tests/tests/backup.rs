@@ -334,19 +334,21 @@ fn scheduled_backups_do_not_take_standard_output_for_a_folder() {
 fn a_small_backup_counts_only_if_the_reader_of_its_pipe_takes_it() {
     let cluster = support::loaded(single(), &people(3));
     let node = &cluster.nodes[0];
-    let start = || {
-        let mut command = bindery(&["backup", "-", "--data", text(&node.data())]);
+    let start = |path| {
+        let mut command = bindery(&["backup", path, "--data", text(&node.data())]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("bindery runs")
     };
-    let whole = start().wait_with_output().expect("bindery ends");
-    assert!(whole.status.success());
+    for path in ["-", "/dev/stdout"] {
+        let whole = start(path).wait_with_output().expect("bindery ends");
+        assert!(whole.status.success());
 
-    let mut backup = start();
-    let pipe = backup.stdout.take().expect("a pipe");
-    let is_complete = || rustix::io::ioctl_fionread(&pipe).expect("a pipe") > whole.stdout.len() as u64 * 9 / 10;
-    wait_until("the pipe holds the backup", is_complete);
-    drop(pipe);
-    fails(&backup.wait_with_output().expect("bindery ends"), "the backup is incomplete");
+        let mut backup = start(path);
+        let pipe = backup.stdout.take().expect("a pipe");
+        let is_complete = || rustix::io::ioctl_fionread(&pipe).expect("a pipe") > whole.stdout.len() as u64 * 9 / 10;
+        wait_until("the pipe holds the backup", is_complete);
+        drop(pipe);
+        fails(&backup.wait_with_output().expect("bindery ends"), "the backup is incomplete");
+    }
 }
 
 #[test]

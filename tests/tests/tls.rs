@@ -342,6 +342,10 @@ fn an_expired_certificate_does_not_replace_a_valid_one() {
     let node = &cluster.nodes[0];
     eventually(node, |node| node.output().matches("tls.crt: it has expired").count() == 2);
     Client::ldaps(node.ldaps, &ca).expect("connected");
+    let mut status = Command::new(binary());
+    status.args(["status", "--endpoint", &node.grpc.to_string(), "--ca"]).arg(&ca);
+    status.arg("--cert").arg(&file).arg("--key").arg(&key);
+    eventually(node, |_| String::from_utf8_lossy(&status.output().unwrap().stderr).contains("tls.crt has expired"));
 
     // A renewal may be appended to the file.
     std::fs::write(&file, expired + &valid).unwrap();

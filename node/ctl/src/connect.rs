@@ -331,6 +331,14 @@ impl Dialer {
         self.targets.make_contiguous().sort_by_key(|target| target.to_string() == name);
     }
 
+    /// Reads the password and the certificates again. It keeps the old ones if that fails, as it
+    /// does for a pipe.
+    pub(crate) fn refresh(&mut self, args: &ConnectArgs) {
+        if let Ok(Dialer { credentials, tls, .. }) = args.dialer() {
+            (self.credentials, self.tls) = (credentials, tls);
+        }
+    }
+
     /// Connects to the next reachable target.
     pub(crate) async fn connect(mut self) -> Result<Connection, CtlError> {
         while let Some(target) = self.targets.pop_front() {
@@ -416,6 +424,10 @@ impl ConnectArgs {
             (Some(cert), Some(key)) => Some(KeyPair::read(cert, key).map_err(|error| unusable(&error))?),
             _ => None,
         };
+        // The node refuses it after the handshake, so the caller sees only a closed connection.
+        if let Some(cert) = self.cert.as_ref().filter(|_| own.as_ref().is_some_and(KeyPair::has_expired)) {
+            output::note(&format!("warning: {} has expired; see \"bindery certs renew\"", cert.display()));
+        }
         let Some(ca) = &self.ca else {
             let wrong = "--cert needs --ca to verify the node's certificate";
             return if own.is_some() { Err(CtlError::Usage(wrong.into())) } else { Ok(None) };
@@ -560,6 +572,9 @@ fn cause(error: &(dyn std::error::Error + 'static)) -> String {
     let port = "check that this is the gRPC port (grpc.listen), not the LDAP or HTTP port";
     match io.and_then(std::io::Error::get_ref).and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::InvalidMessage(_)) => return format!("this port does not use TLS; {port}, or omit --ca"),
+        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::ExpiredContext { .. })) => {
+            return format!("{innermost}; give the node a new one with \"bindery certs renew\"");
+        }
         Some(rustls::Error::InvalidCertificate(_)) => {
             return format!("{innermost}; {port}, and that --ca is the cluster's ca.crt");
         }

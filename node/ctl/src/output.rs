@@ -3,10 +3,12 @@
 //! Text from clients and files must not control a terminal, so all printing goes through here.
 
 use std::io::{ErrorKind, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{Args, ValueEnum};
 use comfy_table::{ContentArrangement, Table, presets};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::Serialize;
 
 use crate::error::CtlError;
@@ -102,6 +104,11 @@ pub fn note(text: &str) {
 /// Prints each of a node's warnings as a [`note()`].
 pub fn warn(warnings: &[String]) {
     warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+}
+
+/// Returns whether the reader of a pipe has left, without a write that would show it.
+pub(crate) fn has_no_reader(output: impl AsFd) -> bool {
+    poll(&mut [PollFd::new(&output, PollFlags::empty())], Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
 }
 
 /// Pretty-prints a value as JSON.

@@ -318,7 +318,7 @@ impl admin_server::Admin for AdminService {
             }
         };
         let hashed = self.hash(password.to_vec()).await?;
-        let command = match entry {
+        let command = match entry.clone() {
             None => {
                 configure::prepare(&Identity::Admin, Operation::SetAdmin(SetAdmin { dn: None, password: Some(hashed) }))
             }
@@ -328,7 +328,10 @@ impl admin_server::Admin for AdminService {
             }
         };
         self.write_for(&client, command.map_err(convert::of_refusal)?).await?;
-        Ok(Response::new(SetPasswordReply { guessable: password.len() < MIN_LENGTH_ADVISED || is_common(&password) }))
+        let guessable = password.len() < MIN_LENGTH_ADVISED || is_common(&password);
+        let has_others =
+            entry.is_some_and(|dn| account::has_several_passwords(&self.shared.parts.directory.view(), &dn));
+        Ok(Response::new(SetPasswordReply { guessable, has_others }))
     }
 
     type LoadStream = ReceiverStream<Result<LoadReply, Status>>;

@@ -59,8 +59,8 @@ impl ClientCa {
     /// Reads the file. With `is_optional`, clients may also come without a certificate.
     pub fn read(path: &Path, is_optional: bool) -> Result<ClientCa, TlsError> {
         let trusting = |certificates: &[CertificateDer<'static>]| {
-            let roots = Authorities::of(certificates).map_err(|error| TlsError::new(path, error))?;
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots.0, provider()).build();
+            let authorities = Authorities::of(certificates).map_err(|error| TlsError::new(path, error))?;
+            let verifier = WebPkiClientVerifier::builder_with_provider(authorities.roots, provider()).build();
             verifier.map_err(|error| TlsError::new(path, error))
         };
         let all = certificates(path)?;

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use bindery_ctl::tls::{
-    Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, certificates, provider, revocation_lists,
+    Authorities, ClientTls, Identity, KeyPair, Role, TLS_NODES, TlsError, provider, revocation_lists,
 };
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -132,11 +132,11 @@ fn make(files: &ClusterTlsFiles, name: &str, old: Option<&State>) -> Result<Stat
         .check(&pair.chain, true)
         .map_err(|why| of_certificate(format!("{why} (cluster.tls.ca is {})", files.ca.display())))?;
     let serial = serial_of(&pair.chain[0]).unwrap_or_default();
-    let authority_serials = certificates(&files.ca)?.iter().filter_map(serial_of).collect();
+    let authority_serials = authorities.certificates.iter().filter_map(serial_of).collect();
     let unusable =
         |error: &dyn std::fmt::Display| of_certificate(format!("{error} (with the key {})", files.key.display()));
 
-    let callers = WebPkiClientVerifier::builder_with_provider(authorities.0.clone(), provider())
+    let callers = WebPkiClientVerifier::builder_with_provider(authorities.roots.clone(), provider())
         .allow_unauthenticated()
         .build()
         .map_err(|error| unusable(&error))?;

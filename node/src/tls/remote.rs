@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use bindery_ctl::tls::{Authorities, TlsError, certificates, provider};
+use bindery_ctl::tls::{Authorities, TlsError, provider};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
@@ -15,8 +15,9 @@ use super::validity::Validity;
 
 /// Returns a connector that trusts the certificates in the file `ca`.
 pub fn connector(ca: &Path) -> Result<TlsConnector, TlsError> {
-    let usual = WebPkiServerVerifier::builder_with_provider(Authorities::read(ca)?.0, provider()).build();
-    let verifier = Verifier { usual: usual.map_err(|error| TlsError::new(ca, error))?, listed: certificates(ca)? };
+    let Authorities { roots, certificates: listed } = Authorities::read(ca)?;
+    let usual = WebPkiServerVerifier::builder_with_provider(roots, provider()).build();
+    let verifier = Verifier { usual: usual.map_err(|error| TlsError::new(ca, error))?, listed };
     let client = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     let client = client.map_err(|error| TlsError::new(ca, error))?;
     let client = client.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();

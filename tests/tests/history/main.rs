@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bindery_tests::client::Client;
 use bindery_tests::process::{ADMIN_DN, ADMIN_PASSWORD, ClusterOptions, Node, ProcessCluster, SUFFIX, binary};
+use bindery_tests::support::{eventually, succeeds, wait_until};
 use bindery_wire::request::ChangeOperation::Replace;
 use serde_json::{Value, json};
 
@@ -229,6 +230,29 @@ fn a_watch_survives_its_node_without_a_gap_or_a_repeat() {
         assert_eq!(text(change, "dn"), format!("uid=p{number},{PEOPLE}"));
     }
     assert!(cluster.nodes[leader].stop().success());
+}
+
+#[test]
+fn a_watch_reconnects_with_the_password_that_its_file_has_by_then() {
+    let (mut cluster, _) = start(1);
+    let watch = Watch::start(&[&cluster.nodes[0]], &[ADA]);
+    let node = &mut cluster.nodes[0];
+    node.admin_ok(&["passwd", "--admin", "--new-password-file", &file(node, "watch-password", "another one")]);
+    node.stop();
+    node.start();
+    eventually(node, |node| node.admin(&["account", "lock", ADA]).status.success());
+    assert_eq!(text(&watch.take(1)[0], "dn"), ADA);
+}
+
+#[test]
+fn a_watch_warns_about_an_unknown_dn_and_ends_with_its_reader() {
+    let (cluster, _) = start(1);
+    let mut command = Command::new(binary());
+    command.args(["watch", &format!("uid=nobody,{PEOPLE}"), "--data"]).arg(cluster.nodes[0].data());
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    drop(child.stdout.take());
+    wait_until("the watch ends", || child.try_wait().unwrap().is_some());
+    succeeds(&child.wait_with_output().unwrap(), "no entry has this DN");
 }
 
 #[test]

@@ -275,10 +275,14 @@ fn u48_a_rule_with_options_can_bar_a_password_from_logins() {
     let cluster = loaded(single(), &(people(0) + &person_with("u0", "userPassword;x-old: retired")));
     let node = &cluster.nodes[0];
     Client::connect(node.ldap).unwrap().bind(&dn("u0"), "retired").unwrap().ok();
+    let passwd = || node.admin(&["passwd", &dn("u0"), "--new-password-file", &file(node, "password", "secret")]);
+    succeeds(&passwd(), "has another password");
     let rules = format!("access to attrs=userPassword;x-old by * none\n{HIDE_PASSWORDS}access to * by users read");
     node.admin_ok(&["access", "set", &file(node, "rules", rules)]);
     Client::connect(node.ldap).unwrap().bind(&dn("u0"), "retired").unwrap().is(49);
     Client::connect(node.ldap).unwrap().bind(&dn("u0"), "secret").unwrap().ok();
+    admin(node).modify(&dn("u0"), &[(Replace, "userPassword;x-old", &[])]).unwrap().ok();
+    assert!(!text(&passwd()).contains("another password"));
 }
 
 #[test]

@@ -40,8 +40,12 @@ pub(crate) async fn run(args: PasswdArgs) -> Result<(), CtlError> {
     };
     let mut connection = args.connect.connect().await?;
     let request = SetPasswordRequest { dn: args.dn.clone(), password: password.into() };
-    if connection.change(request, Client::set_password).await?.guessable {
+    let reply = connection.change(request, Client::set_password).await?;
+    if reply.guessable {
         output::note("warning: this password is short or common, and easy to guess");
+    }
+    if reply.has_others {
+        output::note("warning: the entry has another password under a name such as userPassword;x-old; delete it");
     }
     output::line(&format!("password changed for {whose}"))
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Write};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -54,6 +54,15 @@ impl Sink {
         let create = |partial: &Path| OpenOptions::new().write(true).create_new(true).mode(0o600).open(partial);
         let partial = tempfile::Builder::new().prefix(&prefix).make_in(folder_of(path), create).map_err(failed)?;
         Ok(Sink::File { partial, path: path.to_owned() })
+    }
+
+    /// Returns another descriptor of an output that may be a pipe.
+    pub(super) fn stream(&self) -> Option<OwnedFd> {
+        match self {
+            Sink::Stdout => std::io::stdout().as_fd().try_clone_to_owned().ok(),
+            Sink::Device { file, .. } => file.as_fd().try_clone_to_owned().ok(),
+            Sink::File { .. } => None,
+        }
     }
 
     /// Writes all of `data`.

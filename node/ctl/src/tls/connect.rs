@@ -16,8 +16,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-    SupportedProtocolVersion,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme, SupportedProtocolVersion,
 };
 
 use super::crypto::provider;
@@ -86,7 +85,7 @@ impl ClientTls {
 
 /// Returns whether the server at `address` answers a TLS handshake with a certificate.
 pub async fn speaks_tls(address: &str) -> bool {
-    let Ok(trusting_nobody) = ClientTls::new(&Authorities(Arc::new(RootCertStore::empty())), None) else {
+    let Ok(trusting_nobody) = Authorities::of(&[]).and_then(|none| ClientTls::new(&none, None)) else {
         return false;
     };
     let refusal = trusting_nobody.connect(address, |_| Ok(())).await.err().and_then(|error| error.downcast().ok());
@@ -111,7 +110,7 @@ impl ServerCertVerifier for NodeVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let algorithms = self.provider.signature_verification_algorithms.all;
         let parsed = ParsedCertificate::try_from(end_entity)?;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &self.authorities.0, intermediates, now, algorithms)?;
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.authorities.roots, intermediates, now, algorithms)?;
         match Identity::of(end_entity) {
             Ok(identity) if identity.role == Role::Node => Ok(ServerCertVerified::assertion()),
             _ => Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure)),

@@ -56,7 +56,10 @@ pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
 
 /// The trusted CA certificates.
 #[derive(Debug, Clone)]
-pub struct Authorities(pub Arc<RootCertStore>);
+pub struct Authorities {
+    pub roots: Arc<RootCertStore>,
+    pub certificates: Vec<CertificateDer<'static>>,
+}
 
 impl Authorities {
     /// Reads a file with one or more certificates.
@@ -65,12 +68,12 @@ impl Authorities {
     }
 
     /// Trusts each of `certificates` as a CA.
-    pub fn of(certificates: &[CertificateDer<'_>]) -> Result<Authorities, Error> {
+    pub fn of(certificates: &[CertificateDer<'static>]) -> Result<Authorities, Error> {
         let mut store = RootCertStore::empty();
         for certificate in certificates {
             store.add(certificate.clone())?;
         }
-        Ok(Authorities(Arc::new(store)))
+        Ok(Authorities { roots: Arc::new(store), certificates: certificates.to_vec() })
     }
 
     /// Verifies `chain` as a client certificate and, if `node` is set, as a server certificate.
@@ -80,13 +83,14 @@ impl Authorities {
     pub fn check(&self, chain: &[CertificateDer<'_>], node: bool) -> Result<(), String> {
         let (own, intermediates) = chain.split_first().ok_or("there is no certificate")?;
         let now = UnixTime::now();
-        let verifier = WebPkiClientVerifier::builder_with_provider(self.0.clone(), provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(self.roots.clone(), provider());
         let verifier = verifier.build().map_err(|error| error.to_string())?;
         ignore_validity_period(verifier.verify_client_cert(own, intermediates, now).map(drop))?;
         if node {
             let parsed = ParsedCertificate::try_from(own).map_err(|error| error.to_string())?;
             let algorithms = provider().signature_verification_algorithms.all;
-            let verified = verify_server_cert_signed_by_trust_anchor(&parsed, &self.0, intermediates, now, algorithms);
+            let verified =
+                verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms);
             ignore_validity_period(verified)?;
         }
         Ok(())
@@ -126,6 +130,10 @@ impl Clone for KeyPair {
 }
 
 impl KeyPair {
+    pub(crate) fn has_expired(&self) -> bool {
+        expiry_unix_s(&self.chain[0]).is_ok_and(|end_s| end_s < UnixTime::now().as_secs().cast_signed())
+    }
+
     /// Reads both files. The key's certificate comes first, and each issuer follows its subject.
     pub fn read(path: &Path, key_path: &Path) -> Result<KeyPair, TlsError> {
         let (found, key) = (certificates(path)?, private_key(key_path)?);

@@ -18,6 +18,11 @@ pub fn lock(view: &ReadView, dn: &str) -> Result<(Command, bool), OpError> {
     Ok((command, account.is_none_or(|account| !account.state.disabled)))
 }
 
+/// Returns whether a login as `dn` is known to accept more than one password.
+pub fn has_several_passwords(view: &ReadView, dn: &str) -> bool {
+    view.bind_target(dn).ok().flatten().is_some_and(|target| target.passwords.len() > 1)
+}
+
 /// Returns the state of the account `dn` at the time `now_us`. `passes_through` says whether the
 /// node has a server for `{SASL}` passwords.
 pub fn show(view: &ReadView, dn: &str, now_us: i64, passes_through: bool) -> Result<GetAccountReply, Status> {

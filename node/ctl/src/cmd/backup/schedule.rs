@@ -66,6 +66,8 @@ fn rotate(dir: &Path, fresh: &Path, keep: usize, mut remove: impl FnMut(&Path) -
 /// Writes a backup. A node that has lost its data may have founded an empty cluster, whose backups
 /// must not displace the last one with the data.
 async fn write(connect: &ConnectArgs, dir: &Path, fresh: &Path) -> Result<(), CtlError> {
+    // Somebody may have moved the folder away with the earlier backups.
+    std::fs::create_dir_all(dir).map_err(|error| CtlError::file(dir, &error))?;
     let mut connection = connect.connect().await?;
     // Both calls fail over together, so that the id is that of the node that sends the backup.
     let start = async |client: &mut Client, request| {

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bindery_proto::admin::{BackupReply, BackupRequest, BackupSummary, ConfirmBackupRequest, backup_reply};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, fstat};
 use tonic::Streaming;
 
@@ -38,13 +37,19 @@ pub(super) async fn save(
         Some(backup_reply::Message::Summary(summary)) => Part::Last(summary),
         None => Part::Unknown,
     };
-    let mut received = source.receive(replies, Sink::open(Some(path))?, part).await;
-    if received.is_ok() && path.as_os_str() == "-" && is_abandoned(std::io::stdout()).await {
+    let sink = Sink::open(Some(path))?;
+    let stream = sink.stream();
+    let mut received = source.receive(replies, sink, part).await;
+    if let (Ok(_), Some(stream)) = (&received, stream)
+        && is_abandoned(stream).await
+    {
         received = Err(CtlError::OutputClosed);
     }
     let summary = received.map_err(|error| match error {
         // Unlike the start of a dump, the start of a backup is of no use.
-        CtlError::OutputClosed => CtlError::Local(format!("the backup is incomplete: {error}")),
+        CtlError::OutputClosed => {
+            CtlError::Local("the backup is incomplete: the reader of its pipe has left".to_owned())
+        }
         error => error,
     })?;
     let request = connection.request(ConfirmBackupRequest {});
@@ -64,16 +69,15 @@ pub(super) async fn save(
     Ok(())
 }
 
-/// Returns whether `output` is a pipe whose reader leaves without taking everything. No write
+/// Returns whether `pipe` is a pipe whose reader leaves without taking everything. No write
 /// shows that if the rest fits into the pipe, as the whole backup of a small directory does.
-async fn is_abandoned(output: impl AsFd) -> bool {
-    let is_pipe = fstat(&output).is_ok_and(|file| FileType::from_raw_mode(file.st_mode) == FileType::Fifo);
+async fn is_abandoned(pipe: impl AsFd) -> bool {
+    let is_pipe = fstat(&pipe).is_ok_and(|file| FileType::from_raw_mode(file.st_mode) == FileType::Fifo);
     let began = Instant::now();
     while is_pipe && began.elapsed() < READER_WAIT {
         // In the other order, the reader could take the rest and leave between the two questions.
-        let mut state = [PollFd::new(&output, PollFlags::empty())];
-        let has_left = poll(&mut state, Some(&Timespec::default())).is_ok_and(|ready| ready > 0);
-        match rustix::io::ioctl_fionread(&output) {
+        let has_left = output::has_no_reader(&pipe);
+        match rustix::io::ioctl_fionread(&pipe) {
             Ok(1..) if has_left => return true,
             Ok(1..) => tokio::time::sleep(READER_TICK).await,
             _ => break,

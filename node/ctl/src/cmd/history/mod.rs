@@ -104,8 +104,9 @@ pub async fn run(args: HistoryArgs, after: Option<String>) -> Result<(), CtlErro
         }
     }
     if let Some(index) = args.change.filter(|_| is_empty) {
+        let usable = if args.ldif.is_some() { " with values that a client can write" } else { "" };
         return Err(CtlError::Refused(format!(
-            "the history has no matching change {index}; \"bindery history\" lists the numbers"
+            "the history has no matching change {index}{usable}; \"bindery history\" lists the numbers"
         )));
     }
     if is_empty {

@@ -1,10 +1,11 @@
 //! `bindery watch`: prints changes as they happen.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use bindery_proto::admin::WatchRequest;
 use clap::Args;
-use tonic::Code;
+use tonic::{Code, Status};
 
 use super::filter::FilterArgs;
 use super::print;
@@ -44,34 +45,54 @@ struct Watch {
     request: WatchRequest,
     format: Format,
     last_reply: Option<Instant>,
+    /// The history no longer reaches the cookie.
+    is_overtaken: Cell<bool>,
 }
 
 pub(crate) async fn run(args: WatchArgs) -> Result<(), CtlError> {
     let request = WatchRequest { filter: Some(args.filter.into_message()), after: args.after };
-    let mut watch = Watch { dialer: args.connect.dialer()?, request, format: args.format.output, last_reply: None };
+    let mut watch = Watch {
+        dialer: args.connect.dialer()?,
+        request,
+        format: args.format.output,
+        last_reply: None,
+        is_overtaken: Cell::new(false),
+    };
     loop {
-        match (watch.follow().await, watch.last_reply, &watch.request.after) {
-            (Err(CtlError::Unreachable(_)), Some(last), _) if last.elapsed() < RECONNECT_TIME => {
+        match watch.follow().await {
+            Err(CtlError::Unreachable(_)) if watch.last_reply.is_some_and(|last| last.elapsed() < RECONNECT_TIME) => {
                 tokio::time::sleep(RECONNECT_PAUSE).await;
+                watch.dialer.refresh(&args.connect);
             }
-            (Err(CtlError::Unreachable(why)), Some(_), Some(cookie)) => {
-                let cookie = output::shell_word(cookie);
-                return Err(CtlError::Unreachable(format!("{why}\nto continue later, pass --after {cookie}")));
-            }
-            (end, ..) => return end,
+            Err(CtlError::Unreachable(why)) => return Err(CtlError::Unreachable(why + &watch.advice())),
+            Err(CtlError::Refused(why)) => return Err(CtlError::Refused(why + &watch.advice())),
+            end => return end,
         }
     }
 }
 
 impl Watch {
+    /// Says how to continue after a failure, since the table has no cookies.
+    fn advice(&self) -> String {
+        let cookie = self.request.after.as_deref().filter(|_| self.last_reply.is_some() && !self.is_overtaken.get());
+        cookie
+            .map(|cookie| format!("\nto continue later, pass --after {}", output::shell_word(cookie)))
+            .unwrap_or_default()
+    }
+
     /// Prints what one node sends. Succeeds only if the reader of the output has left.
     async fn follow(&mut self) -> Result<(), CtlError> {
         let mut connection = self.dialer.clone().connect().await?;
-        let mut replies = connection.open(self.request.clone(), Client::watch).await?;
+        let note = |status: &Status| self.is_overtaken.set(status.code() == Code::OutOfRange);
+        let open = async |client: &mut Client, request| client.watch(request).await.inspect_err(note);
+        let mut replies = connection.open(self.request.clone(), open).await?;
         self.dialer.try_last(&connection.target);
         let mut is_first = true;
         let why = loop {
-            let reply = match tokio::time::timeout(connection.timeout.max(SILENCE_MIN), replies.message()).await {
+            let reply = match tokio::time::timeout(connection.timeout.max(SILENCE_MIN), replies.message())
+                .await
+                .map(|reply| reply.inspect_err(note))
+            {
                 Ok(Ok(Some(reply))) => reply,
                 Ok(Ok(None)) => break "the node ended the stream".to_owned(),
                 Ok(Err(status)) => match status.code() {
@@ -83,7 +104,7 @@ impl Watch {
             if std::mem::take(&mut is_first) {
                 output::note(&format!("watching on {}", connection.target));
             }
-            if print::reply(&reply, self.format)?.is_break() {
+            if print::reply(&reply, self.format)?.is_break() || output::has_no_reader(std::io::stdout()) {
                 return Ok(());
             }
             self.last_reply = Some(Instant::now());

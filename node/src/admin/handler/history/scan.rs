@@ -93,6 +93,9 @@ pub struct Scan {
     pub warning: Option<String>,
 }
 
+/// A watch that reconnects finds a renamed entry only while the history has the rename.
+const NO_ENTRY: &str = "no entry has this DN, now or in the history; if it was renamed, watch the new DN";
+
 /// The output of one slice.
 struct Output<'a> {
     reply: HistoryReply,
@@ -169,6 +172,9 @@ impl Scan {
             }
             None if self.pass == Pass::Entries => {
                 self.selector.follow_current(view)?;
+                if self.is_watch && !self.selector.follows_any() {
+                    self.warning.get_or_insert_with(|| NO_ENTRY.to_owned());
+                }
                 self.ahead = self.after;
                 self.pass = if self.selector.needs_first_names() { Pass::Names } else { Pass::Select };
             }

@@ -117,6 +117,11 @@ impl Selector {
         self.name.is_some()
     }
 
+    /// Returns whether an entry is known to have, or to have had, the requested DN.
+    pub fn follows_any(&self) -> bool {
+        !self.followed.is_empty()
+    }
+
     /// Returns whether the caller may want changes at or before `mark`.
     pub fn reaches(&self, mark: Mark) -> bool {
         self.since_us <= mark.time_us
@@ -168,7 +173,7 @@ impl Selector {
 
     /// Returns whether the scan must know the names that the followed entries have at its start.
     pub fn needs_first_names(&self) -> bool {
-        self.subtree && !self.followed.is_empty()
+        self.subtree && self.follows_any()
     }
 
     /// Takes an entry's name from its first record after the start of the scan. `record` follows
