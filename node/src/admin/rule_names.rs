@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use bindery_directory::access::{Clause, Grant, Pattern, Rights, Rule, Style, Then, Who};
+use bindery_directory::access::{Clause, Grant, Pattern, Rights, Rule, Style, Target, Then, Who};
 use bindery_directory::{DirectoryError, ReadView, Settings};
 use bindery_model::dn::NormDn;
 use bindery_model::filter::Filter;
@@ -27,8 +27,12 @@ pub struct MissingNames {
 impl MissingNames {
     pub fn of(view: &ReadView, settings: &Settings) -> Result<MissingNames, DirectoryError> {
         let mut missing = MissingNames::default();
-        for rule in settings.access_rules() {
-            for (dn, is_restricted) in names(&rule) {
+        let rules = settings.access_rules();
+        // An entry that a rename has taken out of its rule falls to this one.
+        let last = rules.iter().position(|rule| rule.to == Target::default());
+        for (at, rule) in rules.iter().enumerate() {
+            let otherwise = last.filter(|last| *last > at).map_or(&[][..], |last| &rules[last].by);
+            for (dn, is_restricted) in names(rule, otherwise) {
                 if is_missing(view, settings, &dn)? {
                     let names = if is_restricted { &mut missing.restricted } else { &mut missing.others };
                     names.insert(dn.text);
@@ -54,11 +58,13 @@ impl MissingNames {
 }
 
 /// Returns the DNs in a rule, each with whether it is a target or a set of clients that the rule
-/// restricts.
-fn names(rule: &Rule) -> Vec<(Pattern, bool)> {
+/// restricts. `otherwise` has the clauses for the entries that it does not cover.
+fn names(rule: &Rule, otherwise: &[Clause]) -> Vec<(Pattern, bool)> {
     let filter = rule.to.filter.as_deref().and_then(|text| Filter::parse(text).ok());
-    let targets = rule.to.dn.iter().cloned().chain(filter.iter().flat_map(groups_in));
-    let mut names: Vec<_> = targets.map(|dn| (dn, restricts(rule))).collect();
+    let targets = rule.to.dn.iter().cloned().chain(filter.iter().flat_map(Filter::items).filter_map(group_in));
+    let of_users = rule.by.iter().find(|own| covers_users(own));
+    let is_restricted = restricts(rule) || of_users.is_some_and(|own| grants_less(own, otherwise));
+    let mut names: Vec<_> = targets.map(|dn| (dn, is_restricted)).collect();
     for (at, clause) in rule.by.iter().enumerate() {
         let limits = denies(clause) || grants_less(clause, &rule.by[at + 1..]);
         names.extend(clause.who.iter().filter_map(|who| named(who, limits)));
@@ -66,23 +72,25 @@ fn names(rule: &Rule) -> Vec<(Pattern, bool)> {
     names
 }
 
-/// Returns the groups whose members `filter` tests for.
-fn groups_in(filter: &Filter) -> Vec<Pattern> {
-    match filter {
-        Filter::And(members) | Filter::Or(members) => members.iter().flat_map(groups_in).collect(),
-        Filter::Not(negated) => groups_in(negated),
-        Filter::Equality { description, value } if description.eq_ignore_ascii_case(b"memberOf") => {
-            vec![Pattern { style: Style::Base, text: String::from_utf8_lossy(value).into_owned(), expand: false }]
-        }
-        _ => Vec::new(),
-    }
+/// Returns the group whose members `item` tests for.
+fn group_in(item: &Filter) -> Option<Pattern> {
+    let Filter::Equality { description, value } = item else { return None };
+    let text = String::from_utf8_lossy(value).into_owned();
+    description.eq_ignore_ascii_case(b"memberOf").then_some(Pattern { style: Style::Base, text, expand: false })
 }
 
-/// Returns whether the clients of `clause` would get more from the `later` ones.
+/// Returns whether the clients of `clause` could get more from those `later` ones that cover all
+/// accounts, or a subtree of them.
 fn grants_less(clause: &Clause, later: &[Clause]) -> bool {
-    let others = later.iter().find(|own| covers_users(own)).map(|own| own.grant);
-    matches!((clause.grant, others), (Grant::Set(own), Some(Grant::Set(more))) if !own.has(more))
-        && clause.then == Then::Stop
+    let reached = later.iter().position(covers_users).map_or(later, |last| &later[..=last]);
+    let is_wide = |other: &&Clause| covers_users(other) || matches!(&other.who[..], [Who::Dn(dn)] if is_subtree(dn));
+    let gives_more =
+        |other: &Clause| matches!((clause.grant, other.grant), (Grant::Set(own), Grant::Set(more)) if !own.has(more));
+    clause.then == Then::Stop && reached.iter().filter(is_wide).any(gives_more)
+}
+
+fn is_subtree(dn: &Pattern) -> bool {
+    !matches!(dn.style, Style::Base | Style::Regex)
 }
 
 fn covers_users(clause: &Clause) -> bool {
@@ -97,15 +105,14 @@ pub fn restricts(rule: &Rule) -> bool {
 
 fn denies(clause: &Clause) -> bool {
     match clause.grant {
-        Grant::Set(rights) => !rights.has(Rights::READ) && clause.then == Then::Stop,
-        Grant::Add(_) => false,
+        Grant::Set(rights) | Grant::Add(rights) => !rights.has(Rights::READ) && clause.then == Then::Stop,
         Grant::Remove(_) => true,
     }
 }
 
 fn named(who: &Who, limits: bool) -> Option<(Pattern, bool)> {
     match who {
-        Who::Dn(dn) => Some((dn.clone(), limits && dn.style != Style::Base)),
+        Who::Dn(dn) => Some((dn.clone(), limits && is_subtree(dn))),
         Who::Group { dn, .. } => Some((dn.clone(), limits)),
         Who::Real(inner) => named(inner, limits),
         _ => None,
@@ -145,13 +152,16 @@ mod tests {
             ("* by group=o=a read by self write by users read", false),
             ("filter=(&(cn=*)(memberOf=o=a)) by self write", true),
             ("filter=(memberOf=o=a) by users read", false),
+            ("filter=(memberOf=o=a) by users read access to * by users write", true),
+            ("dn.subtree=o=a by users read access to * by users write", true),
+            ("dn.subtree=o=a by users read access to * by self write by users read", false),
+            ("* by group=o=a read by dn.children=o=b write", true),
+            ("* by group=o=a read by users read by dn.children=o=b write", false),
+            ("* by group=o=a by users read", true),
         ] {
             let rules = bindery_directory::access::parse(&format!("access to {rule}")).unwrap();
-            assert_eq!(
-                names(&rules[0]).into_iter().map(|(_, restricted)| restricted).collect::<Vec<_>>(),
-                [expected],
-                "{rule}"
-            );
+            let found = names(&rules[0], rules.get(1).map_or(&[], |next| &next.by));
+            assert_eq!(found[0].1, expected, "{rule}");
         }
     }
 }

@@ -23,6 +23,7 @@ use crate::config::Config;
 use crate::error::AnyError;
 use crate::host::lock::{self, LockError};
 use crate::replica::data_dir;
+use crate::replica::machine::REMOVED_NODE;
 use crate::replica::options::directory_options;
 use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL};
 
@@ -125,9 +126,17 @@ fn later_settings(ours: &Settings, backup: &Settings) -> Vec<String> {
     let is_changed = |name: &&str| ours.value(name) != backup.value(name);
     let known = KNOWN_SETTINGS.iter().map(|known| known.name).filter(is_changed);
     let mut changes: Vec<String> = known.map(|name| format!("the setting {name} has changed")).collect();
-    for name in ours.values().map(|(name, _)| name).filter(is_changed) {
-        changes.extend(name.strip_prefix(REVOKED_NAME).map(|owner| format!("{owner} was revoked")));
-        changes.extend(name.strip_prefix(REVOKED_SERIAL).map(|serial| format!("serial number {serial} was revoked")));
+    for (has, lacks, revoked, removed, suffix) in [
+        (ours, backup, "was revoked", "was removed", "was added"),
+        (backup, ours, "was taken off the revocation list", "was added again", "was dropped"),
+    ] {
+        for name in has.values().map(|(name, _)| name).filter(|name| lacks.value(name).is_none()) {
+            changes.extend(name.strip_prefix(REVOKED_NAME).map(|owner| format!("{owner} {revoked}")));
+            changes.extend(name.strip_prefix(REVOKED_SERIAL).map(|serial| format!("serial number {serial} {revoked}")));
+            changes.extend(name.strip_prefix(REMOVED_NODE).map(|node| format!("the member {node} {removed}")));
+        }
+        let contexts = has.naming_contexts().iter().filter(|context| !lacks.naming_contexts().contains(context));
+        changes.extend(contexts.map(|context| format!("the suffix {} {suffix}", context.dn)));
     }
     if (ours.admin_text(), ours.admin_password()) != (backup.admin_text(), backup.admin_password()) {
         changes.push("the administrator's DN or password has changed".to_owned());

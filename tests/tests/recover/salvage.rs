@@ -164,16 +164,25 @@ fn what_only_the_backup_could_restore_is_named_if_it_has_changed() {
     let node = &mut cluster.nodes[0];
     let backup = node.directory.join("backup").display().to_string();
     node.admin_ok(&["certs", "revoke", "earlier"]);
+    node.admin_ok(&["certs", "revoke", "pardoned"]);
     node.admin_ok(&["backup", &backup]);
     node.admin_ok(&["certs", "revoke", "later"]);
+    node.admin_ok(&["certs", "revoke", "--undo", "pardoned"]);
+    node.admin_ok(&["suffix", "add", "o=second"]);
     node.admin_ok(&["config", "set", "access.preset", "anonymous-read"]);
     Client::admin(node.ldap).unwrap().modify(ADMIN_DN, &[(Replace, "userPassword", &["another"])]).unwrap().ok();
     node.stop();
     let (output, _) = salvage(node, &["--backup", &backup]);
-    for change in ["later was revoked", "access.preset has changed", "password has changed"] {
+    for change in [
+        "later was revoked",
+        "pardoned was taken off",
+        "o=second was added",
+        "access.preset has changed",
+        "password has changed",
+    ] {
         succeeds(&output, change);
     }
-    assert_eq!(text(&output).matches("since the backup").count(), 3);
+    assert_eq!(text(&output).matches("since the backup").count(), 5);
 }
 
 #[test]

@@ -16,6 +16,8 @@ use crate::tls::revocation::{REVOKED_NAME, REVOKED_SERIAL, normal_serial};
 const REVOKED_MAX: usize = 512;
 /// A name of this many hexadecimal digits is a serial number. Shorter ones can be words.
 const SERIAL_DIGITS_MIN: usize = 16;
+/// The random numbers of one CA differ in length by their leading zeros, rarely by more than this.
+const LEADING_ZEROS_MAX: usize = 4;
 
 pub async fn revoke(shared: &Shared, request: RevokeRequest) -> Result<RevokeReply, Status> {
     let RevokeRequest { names, serials, undo } = request;
@@ -76,7 +78,8 @@ fn doubt(serial: &str, tls: Option<&ClusterTls>) -> Option<String> {
     if tls.is_some_and(|tls| tls.is_of_authority(serial)) {
         return Some(format!("{serial} is the CA's own number, which revokes nobody; use that of the owner's tls.crt"));
     }
-    (serial.len() < SERIAL_DIGITS_MIN)
+    let usual_digits = tls.map_or(0, |tls| tls.serial().len().saturating_sub(LEADING_ZEROS_MAX));
+    (serial.len() < SERIAL_DIGITS_MIN.max(usual_digits))
         .then(|| format!("{serial} is short for a serial number; only the whole number revokes a certificate"))
 }
 

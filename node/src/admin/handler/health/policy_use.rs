@@ -59,7 +59,8 @@ impl PolicyUse {
             let orphans = counted(orphans, "account", "accounts");
             let what =
                 format!("no policy applies to {orphans}, because pwdPolicySubentry names none, such as {name:.200}");
-            let remedy = "correct or delete these values; they follow renames if references.attributes lists them";
+            let remedy = "correct or delete these values; they follow renames if references.attributes lists them; \
+                          to exempt an account, name a policy without limits";
             return Ok(Some(finding(CHECK, "", HealthLevel::Warning, what, remedy)));
         }
         // Service accounts may be meant to be like that, and slapd treats them alike.
