@@ -5,7 +5,8 @@
 # loads the files in ./schema and ./ldif. It writes ca.crt (for LDAP clients) and admin-password to
 # this folder. See README.md for the next steps.
 #
-# Set these in the environment or in a .env file in this folder. Defaults are in brackets.
+# Set these in the file .env in this folder. Variables of the shell work too, but the next "up" or
+# upgrade without them returns to the defaults, which are in brackets.
 #   BINDERY_SUFFIX     naming context [dc=example,dc=com]; the administrator is cn=admin below it
 #   BINDERY_MEMORY     memory limit of each node [512MiB]
 #   BINDERY_HOSTS      comma-separated names and addresses that LDAP clients use [as before;

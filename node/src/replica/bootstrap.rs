@@ -126,7 +126,7 @@ pub(super) fn files_in(folder: &Path) -> Result<Vec<PathBuf>, BootstrapError> {
     for entry in std::fs::read_dir(folder).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         let hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        if path.is_file() && !hidden {
+        if seed::is_to_read(&path) && !hidden {
             files.push(path);
         }
     }

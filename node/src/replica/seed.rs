@@ -65,6 +65,12 @@ fn fingerprint(path: &Path) -> std::io::Result<String> {
     Ok(format!("{:08x}", xxh3_64_with_seed(&start, length) as u32))
 }
 
+/// Returns whether `path` is a file or a broken link, as one that points out of a container is.
+/// Skipping such a link would create the directory without its contents.
+pub(super) fn is_to_read(path: &Path) -> bool {
+    path.metadata().ok().is_none_or(|found| found.is_file())
+}
+
 /// Lists the LDIF files in `folder`, sorted by name.
 pub fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
@@ -72,7 +78,7 @@ pub fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_ldif = ENDINGS.iter().any(|end| name.to_ascii_lowercase().ends_with(end));
-        if is_ldif && !name.starts_with('.') && path.is_file() {
+        if is_ldif && !name.starts_with('.') && is_to_read(&path) {
             files.push(path);
         }
     }
@@ -202,8 +208,9 @@ mod tests {
             std::fs::write(folder.path().join(name), "").unwrap();
         }
         std::fs::create_dir(folder.path().join("0.ldif")).unwrap();
+        std::os::unix::fs::symlink("missing", folder.path().join("4.ldif")).unwrap();
         let files = files(folder.path()).unwrap();
         let names: Vec<_> = files.iter().map(|path| path.file_name().unwrap().to_str().unwrap()).collect();
-        assert_eq!(names, ["1.ldif.gz", "2.ldif", "3.ldif.zst"]);
+        assert_eq!(names, ["1.ldif.gz", "2.ldif", "3.ldif.zst", "4.ldif"]);
     }
 }

@@ -89,6 +89,20 @@ fn a_failed_upgrade_keeps_the_daily_backups() {
 }
 
 #[test]
+fn an_upgrade_that_fails_at_the_daily_backups_does_not_remove_them() {
+    let cases = format!(r#"*" ps "*) printf 'backup\nnode1\n';; *"deps backup") return 1;; {FIVE_MEMBERS}"#);
+    let (output, calls, _) = with_scripted_docker("upgrade", &cases);
+    assert!(!output.status.success() && calls.ends_with("up -d --no-deps backup\n"), "{calls}");
+    assert!(!calls.contains("-v backup"), "{calls}");
+}
+
+#[test]
+fn an_upgrade_says_how_to_start_the_first_node_if_that_keeps_failing() {
+    let cases = format!(r#"*" ps "*) printf 'node%s\n' 1 2;; *"-T node1 "*) return 1;; {FIVE_MEMBERS}"#);
+    fails(&with_scripted_docker("upgrade", &cases).0, "up -d --no-deps node1");
+}
+
+#[test]
 fn u83_the_daily_backups_can_be_listed() {
     let folder = tempfile::tempdir().unwrap();
     let (old, new) = ("directory-2025-01-01T000000Z.bindery", "directory-2025-01-02T000000Z.bindery");
@@ -147,6 +161,7 @@ fn u112_a_new_project_gets_its_own_name_and_an_existing_one_keeps_its_volumes() 
         let (_, _, written) = with_scripted_docker("setup", &format!("volume*) echo {volume};;"));
         assert_eq!(written, format!("COMPOSE_PROJECT_NAME={name}\n"));
     }
+    fails(&with_scripted_docker("setup", "volume*) echo bindery_data1;;").0, "./setup bindery");
     let (output, _, written) = with_scripted_docker("setup", "*) return 1;;");
     assert!(!output.status.success() && written.is_empty(), "without an answer from Docker: {written}");
 }
@@ -301,6 +316,8 @@ fn u141_the_nodes_get_only_a_hash_of_the_initial_password() {
     let hash = init();
     has(&hash, "{ARGON2}");
     assert_eq!(init(), hash);
+    succeeds(&run_in(cluster.path(), "certs init certs node4"), "node4");
+    assert_eq!(std::fs::read_to_string(cluster.certificates().join("node4/admin-password")).unwrap(), hash);
     // The first release left the password itself, and the operator has moved the original away.
     std::fs::write(&copy, ADMIN_PASSWORD).unwrap();
     std::fs::remove_file(&original).unwrap();

@@ -31,6 +31,14 @@ pub fn distribute(file: &Path, dirs: &[PathBuf], all: &[PathBuf], owner: &Owner)
     dirs.iter().try_for_each(|dir| owner.write_in(dir, NAME, &hash, true))
 }
 
+/// Gives those of `dirs` that have no password the hash that one of `all` nodes has. A node that
+/// shares their configuration would not start without it.
+pub fn inherit(dirs: &[PathBuf], all: &[PathBuf], owner: &Owner) -> Result<(), String> {
+    let mut hashes = all.iter().filter_map(|dir| read(&dir.join(NAME)).ok());
+    let Some(hash) = hashes.find(|given| !password::is_clear(given)) else { return Ok(()) };
+    dirs.iter().filter(|dir| !dir.join(NAME).exists()).try_for_each(|dir| owner.write_in(dir, NAME, &hash, true))
+}
+
 fn read(file: &Path) -> Result<Vec<u8>, String> {
     PasswordSource::File(file.to_owned()).read().map_err(|error| error.to_string())
 }

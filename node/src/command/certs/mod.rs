@@ -83,7 +83,8 @@ struct InitArgs {
     #[arg(long, value_name = "FILE")]
     ca_copy: Option<PathBuf>,
     /// Write a hash of the initial administrator password in FILE to admin-password in each
-    /// node's directory; generates a random one if FILE does not exist
+    /// node's directory; generates a random one if FILE does not exist [default: the other nodes'
+    /// hash, if they have one]
     #[arg(long, value_name = "FILE")]
     admin_password: Option<PathBuf>,
 }
@@ -191,11 +192,13 @@ fn init(args: &InitArgs) -> Result<(), String> {
         copy(&args.dir.join("ca.crt"))?;
     }
     args.ca_copy.as_deref().map(copy).transpose()?;
-    if let Some(file) = &args.admin_password {
-        let dirs = args.nodes.iter().map(|node| args.dir.join(node.split('=').next().unwrap_or_default()));
-        first_password::distribute(file, &dirs.collect::<Vec<_>>(), &show::directories(&args.dir)?, &owner)?;
+    let dirs: Vec<_> =
+        args.nodes.iter().map(|node| args.dir.join(node.split('=').next().unwrap_or_default())).collect();
+    let all = show::directories(&args.dir)?;
+    match &args.admin_password {
+        Some(file) => first_password::distribute(file, &dirs, &all, &owner),
+        None => first_password::inherit(&dirs, &all, &owner),
     }
-    Ok(())
 }
 
 /// Refuses paths with which `init` would replace something that is in use.
@@ -249,23 +252,25 @@ fn provide(
     }
     authority.issue(&dir, &names, args.signing.days, owner)?;
     output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
-    if let Some(present) = &present
-        && let Ok(former) = &present.identity
-        && former.role != identity.role
-    {
-        advise_revoking(&dir, present, "");
+    if let Some(present) = &present {
+        let has_other_role = present.identity.as_ref().is_ok_and(|former| former.role != identity.role);
+        report_replaced(&dir, present, has_other_role.then_some(""));
     }
     Ok(())
 }
 
-/// Prints the serial number of a replaced certificate, which may be nowhere else.
-fn advise_revoking(dir: &Path, replaced: &show::Present, when: &str) {
-    if let (Ok(former), Some(serial)) = (&replaced.identity, serial_of(&replaced.der)) {
-        output::say(&format!(
-            "{}: copies of {former} stay valid; {when}run \"bindery certs revoke --serial {serial}\"",
-            dir.display()
-        ));
-    }
+/// Prints the serial number of a replaced certificate, which may be nowhere else. `when` is the
+/// condition under which its owner should revoke it.
+fn report_replaced(dir: &Path, replaced: &show::Present, when: Option<&str>) {
+    let (Ok(former), Some(serial)) = (&replaced.identity, serial_of(&replaced.der)) else { return };
+    let text = match when {
+        None => format!("the replaced one has the serial number {serial}"),
+        Some(when) => format!(
+            "copies of {former} stay valid; {when}run \"bindery certs revoke --serial {serial}\"; a copy from before an \
+             earlier renewal has another number, which \"bindery certs show\" prints"
+        ),
+    };
+    output::say(&format!("{}: {text}", dir.display()));
 }
 
 /// Updates the copies of the CA certificate in `top` and in its certificates' directories. Every
@@ -305,9 +310,11 @@ fn renew(args: &RenewArgs) -> Result<(), String> {
         if args.all || is_named(&dir) || present.days_left() < RENEW_BELOW_DAYS || !is_usable {
             authority.issue(&dir, &names, args.signing.days, &owner)?;
             output::say(&format!("{}: new certificate for {} days", dir.display(), args.signing.days));
-            if is_named(&dir) {
-                advise_revoking(&dir, &present, "if its key has leaked, install the new files and ");
-            }
+            report_replaced(
+                &dir,
+                &present,
+                is_named(&dir).then_some("if its key has leaked, install the new files and "),
+            );
         } else {
             output::say(&format!("{}: kept, good for {} days", dir.display(), present.days_left()));
             owner.take_over(&dir)?;
