@@ -42,10 +42,6 @@ fn is_touched(data: &Path, since: (i64, i64)) -> io::Result<bool> {
     Ok(files.iter().flatten().any(|file| changed_at(file) > since.max((file.mtime(), file.mtime_nsec()))))
 }
 
-fn is_in_log(data: &Path, mark: &Metadata) -> io::Result<bool> {
-    Ok(if_found(fs::metadata(data.join(MARK_IN_LOG)))?.is_some_and(|link| link.ino() == mark.ino()))
-}
-
 /// Any other error must stop the start, because it could hide a rollback.
 fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
@@ -70,7 +66,8 @@ pub fn inspect(data: &Path) -> io::Result<DiskHistory> {
     let Some((sealed_mark, sealed_boot)) = seal.split_once('\n') else { return Ok(DiskHistory::Rebooted) };
     let Ok(mark) = fs::metadata(data.join(MARK)) else { return Ok(DiskHistory::Copied) };
     // Deleting or overwriting the second name changes the ctime, but moving its folder does not.
-    let has_other_log = mark.nlink() > 1 && !is_in_log(data, &mark)?;
+    let in_log = if_found(fs::metadata(data.join(MARK_IN_LOG)))?;
+    let has_other_log = mark.nlink() > 1 && in_log.is_none_or(|link| link.ino() != mark.ino());
     if fingerprint(&mark) != sealed_mark || has_other_log || is_touched(data, changed_at(&mark))? {
         fs::remove_file(data.join(MARK))?;
         return Ok(DiskHistory::Copied);
@@ -82,9 +79,10 @@ pub fn inspect(data: &Path) -> io::Result<DiskHistory> {
 /// Records that the directory holds everything that this node has acknowledged.
 pub fn renew(data: &Path) -> io::Result<()> {
     // Leave an existing mark untouched, so that a crash in this function does not look like a
-    // copy.
+    // copy. Giving it a second name would touch it.
+    let is_new = !data.join(MARK).try_exists()?;
     let mark = fs::OpenOptions::new().create(true).append(true).open(data.join(MARK))?;
-    if !is_in_log(data, &mark.metadata()?)? {
+    if is_new {
         if_found(fs::remove_file(data.join(MARK_IN_LOG)))?;
         // Some file systems have no links, and the log may be on another one.
         if fs::hard_link(data.join(MARK), data.join(MARK_IN_LOG)).is_ok() {

@@ -319,6 +319,12 @@ fn a_later_backup_is_refused_although_its_log_is_shorter() {
 fn a_deleted_store_is_reported_while_it_can_still_be_saved() {
     let mut cluster = loaded(small(), &people(IN_STORE));
     let node = &mut cluster.nodes[0];
+    for part in ["raft/log/meta.sled", "raft/identity"] {
+        let (path, aside) = (node.data().join(part), node.directory.join("aside"));
+        fs::rename(&path, &aside).unwrap();
+        fails(&node.admin(&["healthcheck"]), &format!("{part} has been deleted or moved"));
+        fs::rename(&aside, &path).unwrap();
+    }
     fs::remove_file(node.data().join("store/store")).unwrap();
     let health = node.admin(&["healthcheck"]);
     assert!(health.status.code() == Some(2) && text(&health).contains("has been deleted or moved"), "{health:?}");

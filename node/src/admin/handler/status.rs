@@ -126,7 +126,10 @@ pub fn own(shared: &Shared, with_activity: bool) -> NodeStatus {
 
 /// Reports state that the node still has open, but that would be gone after a restart.
 fn deleted(data: &Path, cluster: &Cluster) -> Option<String> {
-    let parts = [data_dir::store_file(data), data.join("raft/log"), data.join("raft/identity")];
+    // The name of the log's metadata depends on its kind.
+    let meta = Some(data.join("raft/log/meta")).filter(|path| path.exists());
+    let meta = meta.unwrap_or_else(|| data.join("raft/log/meta.sled"));
+    let parts = [data_dir::store_file(data), data.join("raft/log"), meta, data.join("raft/identity")];
     let missing = parts.into_iter().find(|path| path.try_exists().is_ok_and(|exists| !exists));
     let path = missing.or_else(|| cluster.lost_log_file())?;
     Some(format!(
