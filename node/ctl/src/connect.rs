@@ -426,7 +426,11 @@ impl ConnectArgs {
         };
         // The node refuses it after the handshake, so the caller sees only a closed connection.
         if let Some(cert) = self.cert.as_ref().filter(|_| own.as_ref().is_some_and(KeyPair::has_expired)) {
-            output::note(&format!("warning: {} has expired; see \"bindery certs renew\"", cert.display()));
+            // A watch reads the files at every attempt to reconnect.
+            static WARNING: std::sync::Once = std::sync::Once::new();
+            WARNING.call_once(|| {
+                output::note(&format!("warning: {} has expired; see \"bindery certs renew\"", cert.display()))
+            });
         }
         let Some(ca) = &self.ca else {
             let wrong = "--cert needs --ca to verify the node's certificate";

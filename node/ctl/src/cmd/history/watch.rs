@@ -89,10 +89,8 @@ impl Watch {
         self.dialer.try_last(&connection.target);
         let mut is_first = true;
         let why = loop {
-            let reply = match tokio::time::timeout(connection.timeout.max(SILENCE_MIN), replies.message())
-                .await
-                .map(|reply| reply.inspect_err(note))
-            {
+            let next = tokio::time::timeout(connection.timeout.max(SILENCE_MIN), replies.message()).await;
+            let reply = match next.map(|reply| reply.inspect_err(note)) {
                 Ok(Ok(Some(reply))) => reply,
                 Ok(Ok(None)) => break "the node ended the stream".to_owned(),
                 Ok(Err(status)) => match status.code() {
