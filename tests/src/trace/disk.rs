@@ -88,6 +88,10 @@ impl Replay<'_> {
             }
             "ftruncate" | "fallocate" => self.resize(call),
             _ if call.is_write() => self.write(call),
+            // The seal's mark stays empty, so a copy is as good as a link.
+            "link" | "linkat" if self.below(call, 1).is_some_and(|link| link.ends_with("seal.mark")) => {
+                self.below(call, 1).and_then(|link| self.open(&link, true)).expect("nothing fails here");
+            }
             "link" | "linkat" | "truncate" | "copy_file_range" => {
                 let inside = call.strings.iter().any(|s| path(s).starts_with(self.root))
                     || call.file().is_some_and(|p| p.starts_with(self.root));
