@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use bindery_tests::client::{Client, search};
 use bindery_tests::clients::{Clients, UNAVAILABLE, Work};
 use bindery_tests::count::scaled;
+use bindery_tests::faulty_file::Rng;
 use bindery_tests::machines::Machines;
 use bindery_tests::process::{ClusterOptions, ProcessCluster, SUFFIX};
 use bindery_tests::skip;
-use bindery_tests::support::{answers, edit_config, eventually, has};
+use bindery_tests::support::{answers, edit_config, eventually, found, has, load, noise, people};
 use bindery_wire::request::ChangeOperation;
 
 /// The workload of all tests.
@@ -182,6 +183,21 @@ fn a_large_write_passes_slow_links_without_an_election() {
         let (term, large) = (status(&cluster, leader)["term"].clone(), "x".repeat(900_000));
         client.modify(SUFFIX, &[(ChangeOperation::Replace, "description", &[&large])]).expect("a connection").ok();
         assert_eq!(status(&cluster, leader)["term"], term, "{}", cluster.nodes[leader].output());
+    });
+}
+
+#[test]
+fn a_node_fetches_a_bulk_load_over_a_slow_link() {
+    apart(3, |mut cluster| {
+        let leader = cluster.leader();
+        let slow = (leader + 1) % 3;
+        cluster.nodes[slow].kill();
+        // This fills a whole chunk, which takes 12 s.
+        let photo = format!("uid: u0\njpegPhoto: {}\n", noise(&mut Rng::new(1), 1_100_000));
+        load(&cluster.nodes[leader], &people(1).replace("uid: u0\n", &photo));
+        machines(&cluster).throttle(slow, Some(700));
+        cluster.nodes[slow].start();
+        eventually(&cluster.nodes[slow], |node| found(node, "(uid=u0)") == Some(1));
     });
 }
 

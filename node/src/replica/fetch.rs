@@ -27,8 +27,10 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const NO_SPACE_PAUSE_FACTOR: u32 = 20;
 /// The upper limit is how long an operator may wait after freeing space.
 const NO_SPACE_PAUSES: RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::from_mins(10);
-/// A peer that sends nothing for this long is considered down.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// A peer that does not answer for this long is considered down.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// A chunk of 1 MiB takes this long at about 300 kbit/s. Pings detect a dead peer sooner.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum interval between warnings that no node provides a snapshot.
 const WARN_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -173,7 +175,7 @@ impl Fetcher {
         let mut client = PeerClient::new(channel).max_decoding_message_size(limits::GRPC_REPLY_BYTES);
         let cluster_id = self.network.cluster_id().or_else(|| self.cluster_id.get().cloned()).unwrap_or_default();
         let asked = client.fetch_snapshot(FetchSnapshotRequest { contains, cluster_id });
-        let asked = tokio::time::timeout(READ_TIMEOUT, asked).await.map_err(|_| "no answer")?;
+        let asked = tokio::time::timeout(ANSWER_TIMEOUT, asked).await.map_err(|_| "no answer")?;
         let mut stream = asked.map_err(|status| status.message().to_owned())?.into_inner();
         let here = |error: DirectoryError| -> AnyError {
             match error.is_disk_full() || matches!(error, DirectoryError::Bundle(_)) {
@@ -184,7 +186,7 @@ impl Fetcher {
         let mut writer = directory.begin_install().map_err(here)?;
         loop {
             let next =
-                tokio::time::timeout(READ_TIMEOUT, stream.message()).await.map_err(|_| "the stream timed out")?;
+                tokio::time::timeout(CHUNK_TIMEOUT, stream.message()).await.map_err(|_| "the stream timed out")?;
             let Some(reply) = next.map_err(|status| status.message().to_owned())? else {
                 return Err("the stream ended early".into());
             };

@@ -15,6 +15,8 @@ pub(crate) enum Purpose {
     Snapshot,
     Control,
     Peer,
+    /// Forwarded writes that would delay the pings, reads and polls of [`Purpose::Peer`].
+    LargeWrite,
     Meeting,
 }
 
@@ -43,7 +45,7 @@ impl Channels {
         }
         let channel = match purpose {
             Purpose::Snapshot => self.network.connect_for_bulk(address)?,
-            Purpose::Append => self.network.connect_for_entries(address)?,
+            Purpose::Append | Purpose::LargeWrite => self.network.connect_for_entries(address)?,
             _ => self.network.connect(address)?,
         };
         open.insert((address.to_owned(), purpose), channel.clone());

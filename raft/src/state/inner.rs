@@ -131,7 +131,11 @@ impl Inner {
 
     /// Returns a client for the `Peer` service at `address`, over a cached channel.
     pub fn peer(&self, address: &str) -> Result<PeerClient<Channel>, String> {
-        let channel = self.channels.get(address, Purpose::Peer).map_err(|e| e.to_string())?;
+        self.peer_for(address, Purpose::Peer)
+    }
+
+    pub fn peer_for(&self, address: &str, purpose: Purpose) -> Result<PeerClient<Channel>, String> {
+        let channel = self.channels.get(address, purpose).map_err(|e| e.to_string())?;
         Ok(PeerClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES))

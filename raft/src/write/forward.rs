@@ -14,6 +14,7 @@ use wire::proposed::Outcome;
 use super::batches::Batches;
 use super::propose::LEADER_POLL_INTERVAL;
 use crate::codec::{log_id_from_wire, need};
+use crate::rpc::channels::Purpose;
 use crate::rpc::envelope::certainly_unsent;
 use crate::state::inner::Inner;
 use crate::state::leader::Leader;
@@ -26,6 +27,8 @@ use crate::types::position;
 /// The maximum number of calls in flight to one leader: one in transit, one being committed, and
 /// spares for slow commands.
 const MAX_CALLS_IN_FLIGHT: usize = 4;
+/// A call of this size holds up a ping for a second at 500 kbit/s, which is half its timeout.
+const LARGE_CALL_BYTES: usize = 64 << 10;
 
 pub(crate) fn spawn(inner: &Arc<Inner>, running: &Arc<Running>, waiting: Receiver) {
     inner.spawn(serve(Arc::downgrade(inner), Arc::downgrade(running), waiting));
@@ -82,7 +85,9 @@ impl Inner {
         let Leader::Other { id, address } = running.leader() else {
             return Err(Attempt::NotApplied("the leader is changing".into()));
         };
-        let mut client = self.peer(&address).map_err(Attempt::NotApplied)?;
+        let is_large = payloads.iter().map(bytes::Bytes::len).sum::<usize>() >= LARGE_CALL_BYTES;
+        let purpose = if is_large { Purpose::LargeWrite } else { Purpose::Peer };
+        let mut client = self.peer_for(&address, purpose).map_err(Attempt::NotApplied)?;
         let left = deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let surplus = self.proposals.surplus_in(payloads.len());

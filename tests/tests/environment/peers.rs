@@ -231,6 +231,15 @@ fn neither_a_lagging_node_nor_a_slow_majority_fails_a_write() {
 }
 
 #[test]
+fn a_follower_forwards_a_large_write_over_a_slow_link_only_once() {
+    let (cluster, proxies) = proxied("");
+    let at = cluster.leader();
+    proxies[at].throttle(Some(200 << 10));
+    write_kib(&cluster.nodes[(at + 1) % 3], 1_200);
+    assert!(proxies[at].passed() < 2 << 20, "{}", proxies[at].passed());
+}
+
+#[test]
 fn a_command_without_a_deadline_notices_that_its_node_is_gone() {
     let cluster = ProcessCluster::start(single());
     let node = &cluster.nodes[0];
