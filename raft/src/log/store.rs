@@ -158,10 +158,9 @@ impl LogStore {
         if options.kind == LogKind::Sled {
             return Ok(None);
         }
-        let meta = unless_lost(open_meta(path, options))?;
-        let substitute = meta.as_ref().and_then(Meta::meta).map_or(0, LogMeta::substitute_mark);
-        let mark = unless_lost(Mark::open(&*options.files, path, substitute).map_err(|e| LogError::io(path, e)))?;
-        let marked = mark.map_or(0, |mark| mark.next_index());
+        // The commit index is no substitute here, because the caller reports what is proven lost.
+        let mark = unless_lost(Mark::open(&*options.files, path, 0).map_err(|e| LogError::io(path, e)))?;
+        let (marked, meta) = (mark.map_or(0, |mark| mark.next_index()), unless_lost(open_meta(path, options))?);
         Remains::find(options.files.clone(), path, meta, marked).map_err(|e| LogError::io(path, e))
     }
 
