@@ -161,7 +161,8 @@ mod tests {
         ] {
             let rules = bindery_directory::access::parse(&format!("access to {rule}")).unwrap();
             let found = names(&rules[0], rules.get(1).map_or(&[], |next| &next.by));
-            assert_eq!(found[0].1, expected, "{rule}");
+            let of_a = found.iter().filter(|(dn, _)| dn.text != "o=b").map(|(_, restricted)| *restricted);
+            assert_eq!(of_a.collect::<Vec<_>>(), [expected], "{rule}");
         }
     }
 }
