@@ -39,6 +39,8 @@ pub(crate) struct Freshness {
     pub state: Mutex<State>,
     pub caught_up: AtomicBool,
     pub applied: AtomicBool,
+    /// The node is a founder, or has applied the entry that admitted it.
+    pub admitted: AtomicBool,
 }
 
 impl Freshness {
@@ -46,7 +48,12 @@ impl Freshness {
     /// so cannot have forgotten anything.
     pub fn new(is_new: bool) -> Freshness {
         let state = State { floor: is_new.then_some(Floor(None)), ..State::default() };
-        Freshness { state: Mutex::new(state), caught_up: AtomicBool::new(is_new), applied: AtomicBool::new(is_new) }
+        Freshness {
+            state: Mutex::new(state),
+            caught_up: AtomicBool::new(is_new),
+            applied: AtomicBool::new(is_new),
+            admitted: AtomicBool::new(false),
+        }
     }
 
     /// Returns whether this node may acknowledge entries and report its vote.

@@ -38,9 +38,13 @@ impl Inner {
     /// Returns whether this node has joined, and has not yet applied what came before. It replays
     /// the log from its start, so its state may have passwords that were changed long ago.
     pub(crate) fn is_before_admission(&self, running: &Running) -> bool {
-        let admission = admission_index(running.id);
-        // The machine may have fetched a newer state, but asking it takes a lock.
-        running.apply.applied.applied() < admission && self.machine.applied().position.map(|own| own.index) < admission
+        // Every local read comes here, so only those before the admission may take a lock.
+        let admitted = &running.freshness.admitted;
+        if admitted.load(Ordering::Acquire) {
+            return false;
+        }
+        let reached = self.machine.applied().position.map(|own| own.index) >= admission_index(running.id);
+        !(admitted.fetch_or(reached, Ordering::AcqRel) || reached)
     }
 
     /// See [`crate::Cluster::staleness`].
